@@ -45,6 +45,9 @@ export const FLAG_CURSOR: u32 = 1 << 4;
 export const FLAG_LIMIT: u32 = 1 << 5;
 /** The same bit in a GET, which it makes a read notice. */
 export const FLAG_USAGE: u32 = FLAG_LIMIT;
+/** In a MERGE of recovery: the base version and the digest of a renewed value. */
+export const FLAG_BASE: u32 = FLAG_DELTA;
+export const FLAG_DIGEST: u32 = FLAG_LIMIT;
 export const FLAG_EXPIRY: u32 = 1 << 6;
 /** Internal to a node: the location of a value in the data log. */
 export const FLAG_LOCATION: u32 = 1 << 7;

@@ -8,9 +8,9 @@ import { TYPE_LIST, TYPE_STREAM } from "../base/wire";
 import { chargeBudget } from "../base/workBudget";
 import { allocate, commitItem, undoAllocation } from "../memory/allocator";
 import {
-  ITEM_LOCATED, ITEM_MERGED, ITEM_TREE, STATE_LIVE, expiryFrom, itemBytesFor, itemExpiryMs,
-  itemFlags, itemInlineAt, itemKeyAt, itemKeyLength, itemKind, itemPolicyState, itemVersion,
-  lifetimeFor, locationBytes, writeItemHeader,
+  ITEM_LOCATED, ITEM_MERGED, ITEM_TREE, STATE_LIVE, expiryFrom, isRenewed, itemBytesFor,
+  itemExpiryMs, itemFlags, itemInlineAt, itemKeyAt, itemKeyLength, itemKind, itemPolicyState,
+  itemVersion, lifetimeFor, locationBytes, writeItemHeader,
 } from "../memory/item";
 import {
   chunkRoot, elementBytesOf, elementHashOf, isReference, scoreOf, setChunkRoot,
@@ -289,11 +289,14 @@ export function writeHead(at: u32): void {
   store<u32>(at, chunkRoot, HEAD_CHUNK_ROOT);
 }
 
-/** Like `buildHead`, for the same value, version and disk location. `flags` are added. */
+/**
+ * Like `buildHead`, for the same value, version and disk location. `flags` are added. A head can
+ * point only at a record of its own version, so that of a renewed item waits for a checkpoint.
+ */
 export function buildSameHead(old: u32, flags: u32): u32 {
   const policyState = itemPolicyState(old);
   const cursor = poolAfter(old, policyState);
-  flags |= itemFlags(old) & (ITEM_MERGED | ITEM_LOCATED);
+  flags |= itemFlags(old) & (isRenewed(old) ? ITEM_MERGED : ITEM_MERGED | ITEM_LOCATED);
   const head = buildHead(old, cursor, itemVersion(old), itemExpiryMs(old), flags, policyState);
   if (head != 0 && flags & ITEM_LOCATED) setLocation(head, itemLocation(old));
   return head;

@@ -155,7 +155,7 @@ function storeTree(hash: u64): u32 {
   if (status != STATUS_OK) return abortWith(REFUSED | status);
   const result = writeTree(
     hash, isRecord() ? ITEM_MERGED : 0, newVersion(hash), expiryMs, operationsAt,
-    operationsEnd - operationsAt,
+    operationsEnd - operationsAt, isRecord(),
   );
   edited = written;
   return result;

@@ -6,7 +6,7 @@ import { COUNTER_TREES_BUILT, count } from "../base/counters";
 import { H_HAS_TREES, outboxAt_, outboxBytes_, packedBytesMax, segmentShift } from "../base/layout";
 import { STATUS_CORRUPT } from "../base/wire";
 import { chargeCursor, hasTrees, survivorReserve } from "../memory/allocator";
-import { itemKeyLength, itemKind, itemVersion } from "../memory/item";
+import { itemBaseVersion, itemKeyLength, itemKind } from "../memory/item";
 import { needSegments } from "../memory/pendingItem";
 import { freeHint } from "../memory/segment";
 import { blocksEnd, temporaryAt } from "../memory/stagingArea";
@@ -73,7 +73,7 @@ function mayBuild(): bool {
 }
 
 function build(hash: u64): u32 {
-  const isBuilt = buildTree(itemVersion(current));
+  const isBuilt = buildTree(itemBaseVersion(current));
   if (!isBuilt && updateResult == UPDATE_OK) return REFUSED | STATUS_CORRUPT;
   const head = isBuilt ? buildSameHead(current, 0) : 0;
   if (head == 0) return deferUpdate();

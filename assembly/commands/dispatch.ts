@@ -11,14 +11,14 @@ import {
 } from "../base/permissions";
 import { isReadOnlyDatabase, readOnlyDatabases, readOnlyStatus } from "../base/readOnly";
 import {
-  ENCODING_GZIP, FLAG_CURSOR, FLAG_DELTA, FLAG_EDIT_RECORD, FLAG_EXPIRY, FLAG_FINGERPRINT,
-  FLAG_IF_ABSENT, FLAG_IF_PRESENT, FLAG_INITIAL, FLAG_INSPECT, FLAG_KEEP_TTL, FLAG_LIMIT,
-  FLAG_LOCATION, FLAG_NO_VALUE, FLAG_OFFER, FLAG_PEEK, FLAG_RANK, FLAG_RETURN_OLD, FLAG_TOMBSTONE,
-  FLAG_TTL, FLAG_USAGE, FLAG_VERSION, FLAG_WITH_EXPIRY, FLAG_WITH_META, FLAG_WITH_RANK, OP_CLEAR,
-  OP_DELETE, OP_DROP_STUB, OP_FILL, OP_GET, OP_HELLO, OP_INCR, OP_LEASE, OP_LOCATE, OP_MERGE,
-  OP_PING, OP_PROMOTE, OP_PURGE, OP_SCAN, OP_SET, OP_TOUCH, PART_HEADER_BYTES, SCAN_LIMIT_MAX,
-  STATUS_BAD_NAMESPACE, STATUS_BAD_REQUEST, STATUS_FORBIDDEN, STATUS_NO_MASTER, STATUS_OK,
-  STATUS_TIMEOUT, STATUS_UNAVAILABLE, STATUS_UNSUPPORTED, TYPE_SIBLINGS, TYPE_TAGGED,
+  ENCODING_GZIP, FLAG_BASE, FLAG_CURSOR, FLAG_DELTA, FLAG_DIGEST, FLAG_EDIT_RECORD, FLAG_EXPIRY,
+  FLAG_FINGERPRINT, FLAG_IF_ABSENT, FLAG_IF_PRESENT, FLAG_INITIAL, FLAG_INSPECT, FLAG_KEEP_TTL,
+  FLAG_LIMIT, FLAG_LOCATION, FLAG_NO_VALUE, FLAG_OFFER, FLAG_PEEK, FLAG_RANK, FLAG_RETURN_OLD,
+  FLAG_TOMBSTONE, FLAG_TTL, FLAG_USAGE, FLAG_VERSION, FLAG_WITH_EXPIRY, FLAG_WITH_META,
+  FLAG_WITH_RANK, OP_CLEAR, OP_DELETE, OP_DROP_STUB, OP_FILL, OP_GET, OP_HELLO, OP_INCR, OP_LEASE,
+  OP_LOCATE, OP_MERGE, OP_PING, OP_PROMOTE, OP_PURGE, OP_SCAN, OP_SET, OP_TOUCH, PART_HEADER_BYTES,
+  SCAN_LIMIT_MAX, STATUS_BAD_NAMESPACE, STATUS_BAD_REQUEST, STATUS_FORBIDDEN, STATUS_NO_MASTER,
+  STATUS_OK, STATUS_TIMEOUT, STATUS_UNAVAILABLE, STATUS_UNSUPPORTED, TYPE_SIBLINGS, TYPE_TAGGED,
 } from "../base/wire";
 import { hasExpiryHorizon, setSeesRetained } from "../memory/expiryHorizon";
 import { isSampled, sampleWrite } from "../memory/keySample";
@@ -27,7 +27,7 @@ import { isCollection, isPart } from "../memory/packed";
 import { isDurable } from "../memory/quota";
 import { CLEAR_VERSION_MAX, VERSION_MAX, nowMs } from "../memory/version";
 import { isApplyingBatch } from "../table/consistentCut";
-import { EDIT_HEADER_BYTES, setOrigin } from "../table/feed";
+import { EDIT_HEADER_BYTES, RENEWAL_BYTES, isFeedEnabled, setOrigin } from "../table/feed";
 import { awaitUnlocked, beginClear, beginKeyWrite, endKeyWrite, lockOf } from "../table/keyLocks";
 import { clear } from "./clear";
 import { remove } from "./delete";
@@ -64,7 +64,7 @@ const TOUCH_FLAGS: u32 = FLAG_TTL | FLAG_EXPIRY | FLAG_VERSION | FLAG_WITH_META 
 const INCR_FLAGS: u32 = FLAG_DELTA | FLAG_INITIAL | FLAG_TTL | FLAG_EXPIRY | FLAG_IF_PRESENT
   | FLAG_WITH_META;
 const MERGE_FLAGS: u32 = FLAG_VERSION | FLAG_EXPIRY | FLAG_TOMBSTONE | FLAG_LOCATION
-  | FLAG_NO_VALUE | FLAG_CURSOR | FLAG_EDIT_RECORD | FLAG_RANK;
+  | FLAG_NO_VALUE | FLAG_CURSOR | FLAG_EDIT_RECORD | FLAG_RANK | FLAG_BASE | FLAG_DIGEST;
 const EDIT_RECORD_FLAGS: u32 = FLAG_VERSION | FLAG_EXPIRY | FLAG_EDIT_RECORD;
 const SET_PART_FLAGS: u32 = FLAG_TTL | FLAG_EXPIRY | FLAG_IF_ABSENT | FLAG_WITH_META;
 const TIER_FLAGS: u32 = FLAG_VERSION | FLAG_LOCATION;
@@ -363,15 +363,20 @@ function isKeyedValid(op: u32): bool {
 /** A record has a version, and a tombstone has no value. */
 @inline
 function isMergeValid(): bool {
-  if (has(FLAG_EDIT_RECORD) && !isEditRecordValid()) return false;
+  // Only recovery, which has no feed, may store a value without a record of its version.
+  if (has(FLAG_BASE | FLAG_DIGEST) && (isFeedEnabled || has(FLAG_TOMBSTONE))) return false;
   return has(FLAG_VERSION) && field(FLAG_VERSION) <= VERSION_MAX
-    && !(has(FLAG_TOMBSTONE) && valueLength != 0) && isLocationValid();
+    && !(has(FLAG_TOMBSTONE) && valueLength != 0)
+    && (has(FLAG_EDIT_RECORD) ? isEditRecordValid() : isLocationValid());
 }
 
 @inline
 function isEditRecordValid(): bool {
-  return (flags & ~EDIT_RECORD_FLAGS) == 0 && isCollection(kind())
-    && valueLength >= EDIT_HEADER_BYTES;
+  const others = flags & ~EDIT_RECORD_FLAGS;
+  if (valueLength != RENEWAL_BYTES) {
+    return others == 0 && isCollection(kind()) && valueLength >= EDIT_HEADER_BYTES;
+  }
+  return (others & ~FLAG_NO_VALUE) == 0 && kind() != TYPE_SIBLINGS && !isPart(kind());
 }
 
 /** With a disk tier, a record may carry its location, and then only a description of its value. */

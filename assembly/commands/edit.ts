@@ -1,37 +1,41 @@
-/** The MERGE of an edit record of `change.ts`, from a peer or in recovery. */
+/** The MERGE of an edit record of `change.ts`, or of a renewal (`renewal.ts`). */
 import { COUNTER_MERGE_ERROR, COUNTER_MERGE_MISS, COUNTER_MERGE_OK, count } from "../base/counters";
 import { databaseOf } from "../base/database";
 import { valueBytesMax } from "../base/layout";
 import {
-  FIELD_BYTES, FLAG_VERSION, RESPONSE_VERSION, STATUS_BAD_REQUEST, STATUS_BEHIND, STATUS_CORRUPT,
-  STATUS_EXISTS, STATUS_OK, STATUS_TOO_LARGE,
+  FIELD_BYTES, FLAG_NO_VALUE, FLAG_VERSION, RESPONSE_VERSION, STATUS_BAD_REQUEST, STATUS_BEHIND,
+  STATUS_CORRUPT, STATUS_EXISTS, STATUS_OK, STATUS_TOO_LARGE,
 } from "../base/wire";
-import { expiryFrom, itemExpiryMs, itemKind, itemVersion, lifetimeFor } from "../memory/item";
+import {
+  ITEM_MERGED, expiryFrom, itemExpiryMs, itemKind, itemVersion, lifetimeFor,
+} from "../memory/item";
 import { PACKED_HEADER_BYTES } from "../memory/packed";
+import { digestOfItem, recordedDigest } from "../memory/renewal";
 import { openOwnStagingArea } from "../memory/stagingArea";
 import { isStub } from "../memory/stub";
-import { clearVersionOf } from "../memory/version";
+import { clearVersionOf, recordIssued } from "../memory/version";
 import {
-  EDIT_HEADER_BYTES, EDIT_NEW_DIGEST, EDIT_PREVIOUS_DIGEST, EDIT_PREVIOUS_VERSION, isFeedEnabled,
-  recordedDigest,
+  EDIT_HEADER_BYTES, EDIT_NEW_DIGEST, EDIT_PREVIOUS_DIGEST, EDIT_PREVIOUS_VERSION, RENEWAL_BYTES,
+  isFeedEnabled,
 } from "../table/feed";
 import { collectionDigest, openCollection } from "../collection/collection";
 import { largestOperand, readOperations } from "../collection/operations";
 import { change } from "./change";
 import { OPENED, REFUSED, openCurrent, statusOfResult } from "./collectionAccess";
-import { expiryMs, field, keyAt, keyLength, kind, valueAt, valueLength } from "./request";
+import { expiryMs, field, has, keyAt, keyLength, kind, valueAt, valueLength } from "./request";
 import { DEFERRED, DONE, UNFINISHED, finishWith, respond, scratchAt } from "./response";
 import { BUILDING, openInSteps } from "./stepwiseBuild";
-import { CONFLICT, NO_MEMORY, WRITTEN, beginWrite, current, lookUp, present } from "./write";
+import {
+  CONFLICT, NO_MEMORY, WRITTEN, beginWrite, current, lookUp, present, reviveExpired, rewrite,
+} from "./write";
 
-/** Applies an edit record, if the key is in the state that it names. */
+/**
+ * Applies an edit record, if the key is in the state that it names. A renewal with NO_VALUE is a
+ * probe: it gets the same response, and changes nothing.
+ */
 export function mergeEdit(hash: u64): u32 {
-  if (!readOperations(kind(), valueAt + EDIT_HEADER_BYTES, valueAt + valueLength)) {
-    return finishWith(COUNTER_MERGE_ERROR, STATUS_BAD_REQUEST);
-  }
-  if (PACKED_HEADER_BYTES + largestOperand > valueBytesMax) {
-    return finishWith(COUNTER_MERGE_ERROR, STATUS_TOO_LARGE);
-  }
+  const validity = isRenewal() ? STATUS_OK : checkOperations();
+  if (validity != STATUS_OK) return finishWith(COUNTER_MERGE_ERROR, validity);
   const version = field(FLAG_VERSION);
   beginWrite();
   openOwnStagingArea();
@@ -45,10 +49,11 @@ export function mergeEdit(hash: u64): u32 {
     if (version <= max<u64>(stored, clearVersionOf(databaseOf(keyAt, keyLength)))) {
       return finishWith(COUNTER_MERGE_MISS, STATUS_EXISTS);
     }
-    const isPrevious = current != 0 && stored == load<u64>(valueAt, EDIT_PREVIOUS_VERSION)
-      && itemKind(current) == kind() && !isStub(current);
-    result = isPrevious ? openPrevious(hash) : REFUSED | STATUS_BEHIND;
-    if (result == OPENED) result = applyRecord(hash, version);
+    if (isRenewal()) reviveExpired();
+    if (current == 0 || itemKind(current) != kind() || isStub(current)) {
+      return respondBehind(version);
+    }
+    result = isRenewal() ? applyRenewal(hash, version) : applyEdit(hash, version);
   }
   if (result == WRITTEN) return finishWith(COUNTER_MERGE_OK, STATUS_OK);
   if (result == NO_MEMORY) return DEFERRED;
@@ -59,12 +64,36 @@ export function mergeEdit(hash: u64): u32 {
   return finishWith(COUNTER_MERGE_ERROR, status);
 }
 
-/** Steps take longer, and no client is served during recovery, which has no feed. */
-function openPrevious(hash: u64): u32 {
-  return isFeedEnabled ? openInSteps(hash) : openCurrent(hash);
+@inline
+function isRenewal(): bool {
+  return valueLength == RENEWAL_BYTES;
 }
 
-function applyRecord(hash: u64, version: u64): u32 {
+function checkOperations(): u32 {
+  const isValid = readOperations(kind(), valueAt + EDIT_HEADER_BYTES, valueAt + valueLength);
+  if (!isValid) return STATUS_BAD_REQUEST;
+  return PACKED_HEADER_BYTES + largestOperand > valueBytesMax ? STATUS_TOO_LARGE : STATUS_OK;
+}
+
+function applyRenewal(hash: u64, version: u64): u32 {
+  if (itemVersion(current) < load<u64>(valueAt, EDIT_PREVIOUS_VERSION) || !hasRenewedValue()) {
+    return REFUSED | STATUS_BEHIND;
+  }
+  if (has(FLAG_NO_VALUE)) return WRITTEN;
+  return rewrite(hash, recordIssued(version), expiryMs(), ITEM_MERGED);
+}
+
+function hasRenewedValue(): bool {
+  return digestOfItem(current, scratchAt()) == load<u32>(valueAt, EDIT_PREVIOUS_DIGEST);
+}
+
+function applyEdit(hash: u64, version: u64): u32 {
+  if (itemVersion(current) != load<u64>(valueAt, EDIT_PREVIOUS_VERSION)) {
+    return REFUSED | STATUS_BEHIND;
+  }
+  // Steps take longer, and no client is served during recovery, which has no feed.
+  const result = isFeedEnabled ? openInSteps(hash) : openCurrent(hash);
+  if (result != OPENED) return result;
   if (!hasPreviousDigest()) return REFUSED | STATUS_BEHIND;
   return change(hash, keyAt, keyLength, kind(), expiryMs(), version);
 }
@@ -76,9 +105,10 @@ function hasPreviousDigest(): bool {
 
 /** Whether `current`, which has the record's version, is its result. If not, a merge decides. */
 function isRecordResult(version: u64): bool {
-  return itemKind(current) == kind()
-    && itemExpiryMs(current) == expiryFrom(version, lifetimeFor(version, expiryMs()))
-    && openCollection(current, scratchAt())
+  const expiry = expiryFrom(version, lifetimeFor(version, expiryMs()));
+  if (itemKind(current) != kind() || itemExpiryMs(current) != expiry) return false;
+  if (isRenewal()) return hasRenewedValue();
+  return openCollection(current, scratchAt())
     && recordedDigest(collectionDigest()) == load<u32>(valueAt, EDIT_NEW_DIGEST);
 }
 

@@ -9,8 +9,8 @@ import {
   STATUS_WRONG_TYPE, TYPE_MASK, TYPE_SIBLINGS, TYPE_TAGGED,
 } from "../base/wire";
 import { valueFingerprint } from "../memory/fingerprint";
-import { itemType, itemVersion } from "../memory/item";
-import { isAlive, replicatedVersion } from "../memory/itemStatus";
+import { isRenewed, itemBaseVersion, itemType, itemVersion } from "../memory/item";
+import { isAlive, isCleared, isTombstone, replicatedVersion } from "../memory/itemStatus";
 import { sampleRead } from "../memory/keySample";
 import { isStub } from "../memory/stub";
 import { headBaseVersion, isTree } from "../memory/treeNode";
@@ -23,7 +23,9 @@ import { applyUsage } from "../policy/usage";
 import { draft, dropDraft, findDraft, hasDraftOfParts, hasLiveDraft } from "./draft";
 import { queueRead } from "./pendingReads";
 import { field, has, keyAt, keyLength, kind } from "./request";
-import { DONE, finishWith, respond, respondMeta, respondStatus, respondValue } from "./response";
+import {
+  DONE, finishWith, respond, respondMeta, respondRenewal, respondStatus, respondValue,
+} from "./response";
 
 /**
  * Responds with a key's value. Writes only the policy state. A PEEK is not counted in the
@@ -34,6 +36,9 @@ export function get(hash: u64): u32 {
   if (has(FLAG_CURSOR) && isForParts() && isArriving(hash)) return respondStatus(STATUS_BUSY);
   if (!findAtHint(keyAt, keyLength) && !find(hash, keyAt, keyLength)) return miss(hash, 0);
   const item = entryItem(foundEntry);
+  if (has(FLAG_CURSOR) && hasBaseRecord(item)) {
+    return isRenewed(item) ? respondRenewal(item) : respondMeta(STATUS_OK, item);
+  }
   if (!isAlive(item)) return miss(hash, item);
   const type = itemType(item);
   if (type != (kind() & TYPE_MASK) && !acceptsOther(type)) return refuse(type);
@@ -82,6 +87,15 @@ function compareOffer(hash: u64, item: u32, offered: u64): u32 {
   // load that, but not the later write.
   const isEvicted = !isLive && offered <= evictionWatermark(hash, keyAt, keyLength);
   return isEvicted ? STATUS_NOT_FOUND : STATUS_BEHIND;
+}
+
+/**
+ * For compaction of the data log: whether the item has its value from the record whose version is
+ * the request's CURSOR. It may have expired, since a lane with an earlier time can still renew it.
+ */
+function hasBaseRecord(item: u32): bool {
+  if (isTombstone(item) || isCleared(item) || isTree(item)) return false;
+  return itemBaseVersion(item) == field(FLAG_CURSOR);
 }
 
 /**

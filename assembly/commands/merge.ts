@@ -10,8 +10,8 @@ import { COUNTER_MERGE_ERROR, COUNTER_MERGE_MISS, COUNTER_MERGE_OK } from "../ba
 import { databaseOf } from "../base/database";
 import { tierMinBytes } from "../base/layout";
 import {
-  FLAG_CURSOR, FLAG_EDIT_RECORD, FLAG_LOCATION, FLAG_NO_VALUE, FLAG_RANK, FLAG_TOMBSTONE,
-  FLAG_VERSION, STATUS_EXISTS, STATUS_OK, STATUS_VERSION_MISMATCH,
+  FLAG_BASE, FLAG_CURSOR, FLAG_DIGEST, FLAG_EDIT_RECORD, FLAG_LOCATION, FLAG_NO_VALUE, FLAG_RANK,
+  FLAG_TOMBSTONE, FLAG_VERSION, STATUS_BAD_REQUEST, STATUS_EXISTS, STATUS_OK, STATUS_VERSION_MISMATCH,
 } from "../base/wire";
 import { isBeyondHorizon } from "../memory/expiryHorizon";
 import {
@@ -22,6 +22,8 @@ import {
   compareValue, copyValue, isExpiredByClock, isExpiredForPeers, isLease, valueLength as lengthOf,
 } from "../memory/itemStatus";
 import { digestOf, isLargeCollection, isPart } from "../memory/packed";
+import { fitsArena } from "../memory/pendingItem";
+import { digestOfValue } from "../memory/renewal";
 import { LOCATION_NONE, isStub, itemLocation, setLocation, stubLength } from "../memory/stub";
 import { isTree } from "../memory/treeNode";
 import { clearVersionOf, nowMs, recordIssued } from "../memory/version";
@@ -29,7 +31,9 @@ import { isApplyingBatch } from "../table/consistentCut";
 import { setTiedVersion } from "../table/feed";
 import { mergeEdit } from "./edit";
 import { awaitValue } from "./pendingReads";
-import { expiryMs, field, has, keyAt, keyLength, kind, valueAt, valueLength } from "./request";
+import {
+  expiryMs, field, fieldOrZero, has, keyAt, keyLength, kind, valueAt, valueLength,
+} from "./request";
 import { DEFERRED, finishWith, scratchAt } from "./response";
 import { dropBuild } from "./stepwiseBuild";
 import { writeStub } from "./tier";
@@ -43,7 +47,8 @@ import { writePart } from "./writePart";
 export function merge(hash: u64): u32 {
   if (has(FLAG_EDIT_RECORD)) return mergeEdit(hash);
   if (isPart(kind())) return writePart(hash);
-  const fit = checkFits(keyLength, valueLength);
+  let fit = checkFits(keyLength, valueLength);
+  if (fit == STATUS_OK && has(FLAG_BASE) && !has(FLAG_NO_VALUE)) fit = checkRenewed();
   if (fit != STATUS_OK) return finishWith(COUNTER_MERGE_ERROR, fit);
   const version = field(FLAG_VERSION);
   const tombstone: u32 = has(FLAG_TOMBSTONE) ? ITEM_TOMBSTONE : 0;
@@ -75,6 +80,12 @@ export function merge(hash: u64): u32 {
   }
 }
 
+/** The log may have two values of the base version, of which only one has been renewed. */
+function checkRenewed(): u32 {
+  const isRenewed = digestOfValue(kind(), valueAt, valueLength) == u32(fieldOrZero(FLAG_DIGEST));
+  return isRenewed ? fitsArena(keyLength, valueLength, true) : STATUS_BAD_REQUEST;
+}
+
 /** A host that has read the key for a client has found a retained item absent. */
 function isCurrentVersion(version: u64): bool {
   if (current == 0) return version == 0;
@@ -94,7 +105,8 @@ function writeMerged(hash: u64, version: u64, tombstone: u32): u32 {
   if (isTie && tombstone == 0 && isLargeEnoughForTier(present)) setTiedVersion(version);
   const result = write(
     hash, keyAt, keyLength, valueAt, valueLength, kind(), flags, version, expiryMs(),
-    has(FLAG_RANK) ? i32(field(FLAG_RANK) & 0xff) : -1,
+    has(FLAG_RANK) ? i32(field(FLAG_RANK) & 0xff) : -1, fieldOrZero(FLAG_BASE),
+    u32(fieldOrZero(FLAG_DIGEST)),
   );
   setTiedVersion(0);
   if (result == WRITTEN && has(FLAG_LOCATION) && itemFlags(written) & ITEM_LOCATED) {

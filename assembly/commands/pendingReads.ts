@@ -5,7 +5,7 @@
  *   list   0 count u32 | 4 zero u32 | reads
  *   read   0 connection u32 | 4 request u32, in the inbox | 8 location u64 | 16 version u64
  *          24 expiry u64, Unix ms, 0 = never | 32 value length u32
- *          36 kind u8 | 37 blocking u8 | 38 zeros
+ *          36 kind u8 | 37 blocking u8 | 38 zeros | 40 base version u64, that of the record
  *
  * For a GET the host sends the response. Its result is fixed by version and location when the GET
  * runs, regardless of later writes. Any other request that needs the value is blocking: it has not
@@ -14,16 +14,16 @@
  */
 import { COUNTER_TIER_BLOCKED, COUNTER_TIER_READS, count } from "../base/counters";
 import { L_PENDING_READS, laneAt } from "../base/layout";
-import { itemExpiryMs, itemKind, itemVersion } from "../memory/item";
+import { itemBaseVersion, itemExpiryMs, itemKind, itemVersion } from "../memory/item";
 import { itemLocation, stubLength } from "../memory/stub";
 import { requestAt } from "./request";
 import { ON_DISK, currentConnection } from "./response";
 
-export const PENDING_READS_MAX: u32 = 20;
+export const PENDING_READS_MAX: u32 = 17;
 /** The list is full once its values total this many bytes. */
 const VALUE_BYTES_MAX: u64 = 1 << 20;
 export const PENDING_READS_AT: u32 = 8;
-export const PENDING_READ_BYTES: u32 = 40;
+export const PENDING_READ_BYTES: u32 = 48;
 export const PENDING_READ_REQUEST: u32 = 4;
 export const PENDING_READ_LOCATION: u32 = 8;
 export const PENDING_READ_VERSION: u32 = 16;
@@ -31,6 +31,7 @@ export const PENDING_READ_EXPIRY: u32 = 24;
 export const PENDING_READ_LENGTH: u32 = 32;
 export const PENDING_READ_KIND: u32 = 36;
 export const PENDING_READ_BLOCKING: u32 = 37;
+export const PENDING_READ_BASE_VERSION: u32 = 40;
 
 let readCount: u32 = 0;
 let readBytes: u64 = 0;
@@ -73,6 +74,7 @@ function append(stub: u32, blocking: u32): void {
   store<u32>(at, requestAt, PENDING_READ_REQUEST);
   store<u64>(at, itemLocation(stub), PENDING_READ_LOCATION);
   store<u64>(at, itemVersion(stub), PENDING_READ_VERSION);
+  store<u64>(at, itemBaseVersion(stub), PENDING_READ_BASE_VERSION);
   store<u64>(at, itemExpiryMs(stub), PENDING_READ_EXPIRY);
   store<u32>(at, stubLength(stub), PENDING_READ_LENGTH);
   readBytes += stubLength(stub);

@@ -183,6 +183,12 @@ export function isExpiryValid(isRecord: bool): bool {
   return expiryMs != 0 && expiryMs <= max<u64>(nowMs, writtenMs) + TTL_MS_MAX;
 }
 
+/** Like `field`, but 0 if the request lacks it. */
+@inline
+export function fieldOrZero(flag: u32): u64 {
+  return has(flag) ? field(flag) : 0;
+}
+
 /** The requested expiry in Unix ms; 0 = never. */
 @inline
 export function expiryMs(): u64 {

@@ -10,13 +10,13 @@ import { outboxAt_, outboxBytes_ } from "../base/layout";
 import {
   FIELD_BYTES, FLAG_PEEK, FLAG_WITH_EXPIRY, MESSAGE_BYTES_MAX, OP_GET, RESPONSE_CURSOR,
   RESPONSE_EXPIRY, RESPONSE_HAS_VALUE, RESPONSE_HEADER_BYTES, RESPONSE_TTL, RESPONSE_VERSION,
-  STATUS_TOO_LARGE, TYPE_TAGGED,
+  STATUS_OK, STATUS_TOO_LARGE, TYPE_TAGGED,
 } from "../base/wire";
-import { itemExpiryMs, itemKind, itemVersion } from "../memory/item";
+import { itemExpiryMs, itemKind, itemVersion, renewedDigest } from "../memory/item";
 import { copyValue, valueLength } from "../memory/itemStatus";
+import { recordedDigest } from "../memory/renewal";
 import { headDigest, isOversized } from "../memory/treeNode";
 import { nowMs } from "../memory/version";
-import { recordedDigest } from "../table/feed";
 import { clearSummary } from "./messageSummary";
 import { has, opcode, requestId } from "./request";
 
@@ -198,6 +198,14 @@ function respondOversized(head: u32): u32 {
   const flags = metaFlags(head);
   const at = respond(STATUS_TOO_LARGE, flags, itemKind(head), 4);
   store<u32>(writeMeta(at, head, flags), recordedDigest(headDigest(head)));
+  return DONE;
+}
+
+/** Responds with the metadata of a renewed item, and its digest in place of the value. */
+export function respondRenewal(item: u32): u32 {
+  const flags = metaFlags(item);
+  const at = respond(STATUS_OK, flags, itemKind(item), 4);
+  store<u32>(writeMeta(at, item, flags), renewedDigest(item));
   return DONE;
 }
 

@@ -15,7 +15,7 @@ import { chargeBudget, spent } from "../base/workBudget";
 import { chargeCursor, survivorReserve } from "../memory/allocator";
 import { draftHash } from "../memory/hash";
 import {
-  itemInlineAt, itemInlineLength, itemKeyAt, itemKeyLength, itemKind, itemVersion,
+  itemBaseVersion, itemInlineAt, itemInlineLength, itemKeyAt, itemKeyLength, itemKind, itemVersion,
 } from "../memory/item";
 import { isPaged, statedCount, valueLength } from "../memory/itemStatus";
 import {
@@ -197,7 +197,7 @@ function finishBuild(hash: u64): u32 {
   if (statedCount(draft) != statedCount(current)) return abandonBuild();
   beginUpdate(hash, survivorReserve());
   openTree(draft);
-  setBaseVersion(itemVersion(current));
+  setBaseVersion(itemBaseVersion(current));
   const head = buildSameHead(current, 0);
   if (head == 0) return deferUpdate();
   // Lane recovery reads the head of a lane that has taken a draft.

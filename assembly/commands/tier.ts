@@ -1,7 +1,7 @@
 /**
- * Disk tier operations, which a node sends only to itself. Each names a key, a version and a
- * location, and applies only if the item with that key and version is present. None changes the
- * key's logical state, so none writes a feed record. They are counted as merges.
+ * Disk tier operations, which a node sends only to itself. Each names a record by its key, version
+ * and location, and applies only if the key's item has that base version (`renewal.ts`). None
+ * changes the key's logical state, so none writes a feed record. They are counted as merges.
  *
  *   LOCATE       records where this version's value is on disk
  *   PROMOTE      replaces the stub with the value read from disk
@@ -14,13 +14,15 @@
 import {
   COUNTER_MERGE_MISS, COUNTER_MERGE_OK, COUNTER_TIER_DROPPED, COUNTER_TIER_PROMOTED, count,
 } from "../base/counters";
-import { FLAG_LOCATION, FLAG_VERSION, STATUS_NOT_FOUND, STATUS_OK } from "../base/wire";
+import {
+  FLAG_BASE, FLAG_DIGEST, FLAG_LOCATION, FLAG_VERSION, STATUS_NOT_FOUND, STATUS_OK,
+} from "../base/wire";
 import { CURSOR_STUB, undoAllocation } from "../memory/allocator";
 import { deadlineOfScore } from "../memory/deadlines";
 import { hashPrefix } from "../memory/fingerprint";
 import {
-  ITEM_LOCATED, ITEM_MERGED, ITEM_TOMBSTONE, itemDatabase, itemExpiryMs, itemFlags, itemKind,
-  itemVersion, lifetimeFor,
+  ITEM_LOCATED, ITEM_MERGED, ITEM_TOMBSTONE, itemBaseVersion, itemDatabase, itemExpiryMs, itemFlags,
+  itemKind, itemVersion, lifetimeFor, renewedBase, renewedDigest,
 } from "../memory/item";
 import { isLargeCollection } from "../memory/packed";
 import { buildItem, discardPending } from "../memory/pendingItem";
@@ -30,7 +32,9 @@ import { removeEntry, replaceEntry } from "../table/entry";
 import { loadEntry } from "../table/table";
 import { initialPolicyState, onWritten, poolForNew } from "../policy/policy";
 import { insertItem } from "./insert";
-import { expiryMs, field, keyAt, keyLength, kind, valueAt, valueLength } from "./request";
+import {
+  expiryMs, field, fieldOrZero, keyAt, keyLength, kind, valueAt, valueLength,
+} from "./request";
 import { DEFERRED, finishWith } from "./response";
 import {
   CONFLICT, NO_MEMORY, WRITTEN, checkFits, current, entryAt, entryWord, lookUp, present,
@@ -43,10 +47,10 @@ function finish(ok: bool): u32 {
   return finishWith(ok ? COUNTER_MERGE_OK : COUNTER_MERGE_MISS, ok ? STATUS_OK : STATUS_NOT_FOUND);
 }
 
-/** Whether the item has the request's version and a location field. */
+/** Whether the item has the request's version as its base, and a location field. */
 @inline
 function matchesVersion(item: u32): bool {
-  return item != 0 && itemVersion(item) == field(FLAG_VERSION)
+  return item != 0 && itemBaseVersion(item) == field(FLAG_VERSION)
     && (itemFlags(item) & (ITEM_LOCATED | ITEM_TOMBSTONE)) == ITEM_LOCATED;
 }
 
@@ -81,7 +85,7 @@ export function promote(hash: u64): u32 {
     const flags = ITEM_LOCATED | (itemFlags(stub) & ITEM_MERGED);
     const item = buildItem(
       pool, itemVersion(stub), itemExpiryMs(stub), flags, false, keyAt, keyLength, valueAt,
-      valueLength, itemKind(stub), initialPolicyState(),
+      valueLength, itemKind(stub), initialPolicyState(), renewedBase(stub), renewedDigest(stub),
     );
     if (item == 0) return DEFERRED;
     setLocation(item, field(FLAG_LOCATION));
@@ -115,6 +119,7 @@ export function writeStub(hash: u64, version: u64): u32 {
   const stub = buildStub(
     version, lifetime, ITEM_MERGED, pending, keyAt, keyLength, kind(), length, prefixHash,
     deadlineOfScore(load<f64>(valueAt, STUB_REQUEST_DEADLINE)), field(FLAG_LOCATION),
+    fieldOrZero(FLAG_BASE), u32(fieldOrZero(FLAG_DIGEST)),
   );
   if (stub == 0) return NO_MEMORY;
   if (pending) return insertItem(hash, stub) ? WRITTEN : CONFLICT;

@@ -9,9 +9,10 @@ import {
 } from "../base/wire";
 import { chargeCursor, survivorReserve } from "../memory/allocator";
 import {
-  ITEM_MERGED, ITEM_TOMBSTONE, itemExpiryMs, itemFlags, itemKeyAt, itemKeyLength, itemKind,
+  ITEM_LOCATED, ITEM_MERGED, ITEM_TOMBSTONE, itemBaseVersion, itemExpiryMs, itemFlags, itemKeyAt,
+  itemKeyLength, itemKind,
 } from "../memory/item";
-import { isAlive, valueLength } from "../memory/itemStatus";
+import { isAlive, isCleared, isTombstone, valueLength } from "../memory/itemStatus";
 import { isCollection } from "../memory/packed";
 import {
   buildCopy, buildItem, discardPending, fitsArena, needSegments, releasePendingPages,
@@ -21,14 +22,17 @@ import {
   newValueCharge, storedValueCharge, usesQuota, valueCharge,
 } from "../memory/quota";
 import { countDelete } from "../memory/recentDeletes";
-import { isStub } from "../memory/stub";
+import { digestOfItem } from "../memory/renewal";
+import { isStub, itemLocation, setLocation } from "../memory/stub";
 import { isTree } from "../memory/treeNode";
 import { readFloor, versionAfter, versionOfInsert, versionOfTouch } from "../memory/version";
 import { isApplyingBatch } from "../table/consistentCut";
 import { indexDeadline } from "../table/dueFields";
 import { replaceEntry } from "../table/entry";
 import { indexExpiry } from "../table/events";
-import { dropRecord, fitsFeed, prepareEdit, prepareItem, publishRecord } from "../table/feed";
+import {
+  dropRecord, fitsFeed, isRenewable, prepareEdit, prepareItem, prepareRenewal, publishRecord,
+} from "../table/feed";
 import {
   entryItem, findAtHint, findForWrite, foundAt, foundEntry, wasAbsent,
 } from "../table/table";
@@ -44,6 +48,7 @@ import { abortUpdate, addedBytes, beginUpdate, openedSegments } from "../collect
 import { enforceItemLimit } from "../eviction/itemLimit";
 import { beginQuotaSweep, isQuotaSweepPaused, sweepForQuota } from "../eviction/sweep";
 import { insertItem, wasChainFull } from "./insert";
+import { scratchAt } from "./response";
 
 export const WRITTEN: u32 = 0;
 /** Another thread changed the key concurrently: retry. */
@@ -100,6 +105,11 @@ export function lookUpForBlindWrite(hash: u64, keyAt: u32, keyLength: u32): void
   }
   present = 0;
   current = 0;
+}
+
+/** After `lookUp`: lets a value that has expired, and is still in the table, count as current. */
+export function reviveExpired(): void {
+  if (present != 0 && !isTombstone(present) && !isCleared(present)) current = present;
 }
 
 /** Returns STATUS_OK if such an item can ever fit the arena and its feed. */
@@ -175,10 +185,13 @@ function checkWrite(keyAt: u32, keyLength: u32, charge: i64, expiryMs: u64, isMe
   return checkQuota(database, added - removed, persistent, isMerge || isSlackGranted);
 }
 
-/** Publishes a value for the key passed to `lookUp`. A `rank` (`usage.ts`) of -1 is none. */
+/**
+ * Publishes a value for the key passed to `lookUp`. A `rank` (`usage.ts`) of -1 is none. Only
+ * recovery passes the `base` and `digest` of a renewed item.
+ */
 export function write(
   hash: u64, keyAt: u32, keyLength: u32, valueAt: u32, length: u32, kind: u32, flags: u32,
-  version: u64, expiryMs: u64, rank: i32 = -1,
+  version: u64, expiryMs: u64, rank: i32 = -1, base: u64 = 0, digest: u32 = 0,
 ): u32 {
   const charge = newValueCharge(kind, valueAt, length);
   if ((flags & ITEM_TOMBSTONE) == 0 && mayExceedQuota(keyAt, keyLength, charge)) {
@@ -192,7 +205,7 @@ export function write(
   if (pending && itemsMax != 0) enforceItemLimit();
   const item = buildItem(
     rank >= 0 ? poolOfRank(rank) : poolFor(hash, policyState), version, expiryMs, flags, pending,
-    keyAt, keyLength, valueAt, length, kind, policyState,
+    keyAt, keyLength, valueAt, length, kind, policyState, base, digest,
   );
   if (item == 0) return NO_MEMORY;
   const outcome = publish(hash, item, pending ? 0 : entryAt, entryWord);
@@ -263,25 +276,35 @@ export function abortWrite(item: u32): void {
   dropRecord();
 }
 
-/** Republishes the current value with a new expiry. The key must be alive. */
-export function rewrite(hash: u64, version: u64, expiryMs: u64): u32 {
+/**
+ * Republishes the current value, which must be in memory, with a new expiry. `merged` is
+ * ITEM_MERGED for a peer's renewal.
+ */
+export function rewrite(hash: u64, version: u64, expiryMs: u64, merged: u32 = 0): u32 {
   assert(current != 0);
   if (isTree(current)) {
     beginUpdate(hash, survivorReserve());
     openTree(current);
-    return writeTree(hash, itemFlags(current) & ITEM_MERGED, version, expiryMs, 0, 0);
+    const flags = (itemFlags(current) & ITEM_MERGED) | merged;
+    return writeTree(hash, flags, version, expiryMs, 0, 0, merged != 0);
   }
   const keyAt = itemKeyAt(current);
   const keyLength = itemKeyLength(current);
   const charge = storedValueCharge(current);
   if (mayExceedQuota(keyAt, keyLength, charge)) {
-    const room = checkWrite(keyAt, keyLength, charge, expiryMs, false);
+    const room = checkWrite(keyAt, keyLength, charge, expiryMs, merged != 0);
     if (room != WRITTEN) return room;
   }
   const policyState = policyStateAfter(current);
-  const item = buildCopy(current, poolFor(hash, policyState), version, expiryMs, policyState);
+  const base = isRenewable(current) ? itemBaseVersion(current) : 0;
+  const digest = base == 0 ? 0 : digestOfItem(current, scratchAt());
+  const item = buildCopy(
+    current, poolFor(hash, policyState), version, expiryMs, merged, policyState, base, digest,
+  );
   if (item == 0) return NO_MEMORY;
-  if (!prepareItem(item)) {
+  const location = itemLocation(current);
+  if (base != 0 && itemFlags(item) & ITEM_LOCATED) setLocation(item, location);
+  if (!(base == 0 ? prepareItem(item) : prepareRenewal(item))) {
     discardPending(item, false);
     return NO_MEMORY;
   }
@@ -291,6 +314,8 @@ export function rewrite(hash: u64, version: u64, expiryMs: u64): u32 {
     return CONFLICT;
   }
   publishRecord();
+  // The log thread may have located the old item meanwhile. If it is later, it finds the new one.
+  if (base != 0 && itemLocation(current) != location) setLocation(item, itemLocation(current));
   written = item;
   indexExpiry(hash, item);
   onWritten(hash, false);
@@ -303,9 +328,9 @@ export function rewrite(hash: u64, version: u64, expiryMs: u64): u32 {
  */
 export function writeTree(
   hash: u64, flags: u32, version: u64, expiryMs: u64, operationsAt: u32, operationBytes: u32,
+  isMerge: bool,
 ): u32 {
-  // A touch keeps ITEM_MERGED without being a merge.
-  let result = checkTreeQuota(expiryMs, (flags & ITEM_MERGED) != 0 && operationsAt != 0);
+  let result = checkTreeQuota(expiryMs, isMerge);
   if (result == WRITTEN) {
     const policyState = policyStateAfter(current);
     const head = buildHead(

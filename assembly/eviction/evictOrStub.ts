@@ -6,6 +6,7 @@ import { firstDeadline } from "../memory/deadlines";
 import { prefixHashOf } from "../memory/fingerprint";
 import {
   ITEM_LIFETIME, ITEM_MERGED, itemFlags, itemKeyAt, itemKeyLength, itemKind, itemVersion,
+  renewedBase, renewedDigest,
 } from "../memory/item";
 import { valueLength } from "../memory/itemStatus";
 import { countEviction } from "../memory/quota";
@@ -19,7 +20,7 @@ function buildStubOf(item: u32): u32 {
   return buildStub(
     itemVersion(item), load<u32>(item, ITEM_LIFETIME), itemFlags(item) & ITEM_MERGED, false,
     itemKeyAt(item), itemKeyLength(item), itemKind(item), valueLength(item), prefixHashOf(item),
-    firstDeadline(item), location,
+    firstDeadline(item), location, renewedBase(item), renewedDigest(item),
   );
 }
 

@@ -23,12 +23,18 @@ export function mix(sum: u64, word: u64): u64 {
   return product ^ (product >> 32);
 }
 
+/** `length` must be a multiple of eight. */
+@inline
+export function mixWords(sum: u64, at: u32, length: u32): u64 {
+  for (const end = at + length; at < end; at += 8) sum = mix(sum, load<u64>(at));
+  return sum;
+}
+
 /** It loads up to eight bytes beyond the end, and ignores them. */
 @inline
 export function mixBytes(sum: u64, at: u32, length: u32): u64 {
-  const end = at + length;
-  for (; at + 8 <= end; at += 8) sum = mix(sum, load<u64>(at));
-  return mix(sum, load<u64>(at) & ((u64(1) << (8 * (end - at))) - 1));
+  const rest = load<u64>(at + (length & ~7)) & ((u64(1) << (8 * (length & 7))) - 1);
+  return mix(mixWords(sum, at, length & ~7), rest);
 }
 
 /** Hashes the first of the `length` bytes at `at`. */

@@ -15,6 +15,11 @@
  *
  *   16 value length, low half u16 | 18 key length u16 | 20 value length, high half u16 | 22 key
  *
+ * A renewed item (`renewal.ts`) has the long header, marked by the top bit of the value length, and
+ * 14 more bytes before its key:
+ *
+ *   22 base version u64 | 30 digest u32 | 34 seen u8 | 35 zero | 36 key
+ *
  *   state    bits 0-1: 0 pending, 1 live, 2 dead (`insert.ts`)
  *   flags    bit 2 tombstone
  *            bit 3 paged: the value is a page list (`pages.ts`)
@@ -41,6 +46,7 @@ import { TYPE_MASK } from "../base/wire";
 
 export const ITEM_HEADER_BYTES: u32 = 18;
 export const ITEM_LONG_HEADER_BYTES: u32 = 22;
+export const ITEM_RENEWED_HEADER_BYTES: u32 = 36;
 export const ITEM_ALIGN: u32 = 2;
 /** Longer keys and values need the long header. */
 export const ITEM_SHORT_KEY_MAX: u32 = 0xff;
@@ -69,6 +75,10 @@ export const ITEM_KEY_LENGTH: u32 = 15;
 export const ITEM_VALUE_LENGTH: u32 = 16;
 export const ITEM_LONG_KEY_LENGTH: u32 = 18;
 export const ITEM_LONG_VALUE_LENGTH: u32 = 20;
+export const ITEM_RENEWED: u32 = 0x8000;
+const ITEM_BASE_VERSION: u32 = 22;
+const ITEM_DIGEST: u32 = 30;
+export const ITEM_SEEN: u32 = 34;
 
 export const LIFETIME_NONE: u32 = 0;
 export const LIFETIME_SECONDS: u32 = 1 << 31;
@@ -111,8 +121,36 @@ export function itemKeyLength(item: u32): u32 {
 }
 
 @inline
+function longHeaderBytes(item: u32): u32 {
+  return load<u16>(item, ITEM_LONG_VALUE_LENGTH) & ITEM_RENEWED
+    ? ITEM_RENEWED_HEADER_BYTES : ITEM_LONG_HEADER_BYTES;
+}
+
+@inline
 export function itemHeaderBytes(item: u32): u32 {
-  return shortKeyLength(item) != 0 ? ITEM_HEADER_BYTES : ITEM_LONG_HEADER_BYTES;
+  return shortKeyLength(item) != 0 ? ITEM_HEADER_BYTES : longHeaderBytes(item);
+}
+
+@inline
+export function isRenewed(item: u32): bool {
+  return itemHeaderBytes(item) == ITEM_RENEWED_HEADER_BYTES;
+}
+
+/** The base version of a renewed item, or 0 for any other. */
+@inline
+export function renewedBase(item: u32): u64 {
+  return isRenewed(item) ? load<u64>(item, ITEM_BASE_VERSION) : 0;
+}
+
+/** The digest of a renewed item's value, or 0 for any other item. */
+@inline
+export function renewedDigest(item: u32): u32 {
+  return isRenewed(item) ? load<u32>(item, ITEM_DIGEST) : 0;
+}
+
+/** The version of the record that has the item's value, unless the item is an edited tree. */
+export function itemBaseVersion(item: u32): u64 {
+  return isRenewed(item) ? load<u64>(item, ITEM_BASE_VERSION) : itemVersion(item);
 }
 
 /** Flags a formerly live item as unlinked. Call only after its entry was removed or replaced. */
@@ -133,7 +171,7 @@ export function isUnlinked(item: u32): bool {
 export function itemInlineLength(item: u32): u32 {
   const low = shortValueLength(item);
   if (shortKeyLength(item) != 0) return low;
-  return low | (u32(load<u16>(item, ITEM_LONG_VALUE_LENGTH)) << 16);
+  return low | ((u32(load<u16>(item, ITEM_LONG_VALUE_LENGTH)) & ~ITEM_RENEWED) << 16);
 }
 
 @inline
@@ -173,7 +211,7 @@ export function itemInlineAt(item: u32): u32 {
   const length = shortKeyLength(item);
   return length != 0
     ? item + ITEM_HEADER_BYTES + length
-    : item + ITEM_LONG_HEADER_BYTES + u32(load<u16>(item, ITEM_LONG_KEY_LENGTH));
+    : item + longHeaderBytes(item) + u32(load<u16>(item, ITEM_LONG_KEY_LENGTH));
 }
 
 @inline
@@ -183,8 +221,9 @@ function isLong(keyLength: u32, inlineLength: u32): bool {
 
 /** Bytes an item of this shape takes in its segment. */
 @inline
-export function itemBytesFor(keyLength: u32, inlineLength: u32): u32 {
-  const header = isLong(keyLength, inlineLength) ? ITEM_LONG_HEADER_BYTES : ITEM_HEADER_BYTES;
+export function itemBytesFor(keyLength: u32, inlineLength: u32, renewed: bool = false): u32 {
+  const header = renewed ? ITEM_RENEWED_HEADER_BYTES
+    : isLong(keyLength, inlineLength) ? ITEM_LONG_HEADER_BYTES : ITEM_HEADER_BYTES;
   return (header + keyLength + inlineLength + ITEM_ALIGN - 1) & ~(ITEM_ALIGN - 1);
 }
 
@@ -193,7 +232,7 @@ export function itemBytesFor(keyLength: u32, inlineLength: u32): u32 {
 export function itemLength(item: u32): u32 {
   const keyLength = shortKeyLength(item);
   return keyLength != 0 ? ITEM_HEADER_BYTES + keyLength + shortValueLength(item)
-    : ITEM_LONG_HEADER_BYTES + itemKeyLength(item) + itemInlineLength(item);
+    : longHeaderBytes(item) + itemKeyLength(item) + itemInlineLength(item);
 }
 
 @inline
@@ -222,20 +261,24 @@ export function decideItem(item: u32, state: u32): bool {
   return (u32(previous) & STATE_MASK) == STATE_PENDING;
 }
 
-/** Writes an item header. The caller writes the key and value. */
+/** Writes the header of an item, which is renewed unless `base` is 0. The caller writes the rest. */
 @inline
 export function writeItemHeader(
   item: u32, version: u64, lifetime: u32, flags: u32, keyLength: u32, inlineLength: u32, kind: u32,
-  policyState: u32,
+  policyState: u32, base: u64 = 0, digest: u32 = 0,
 ): void {
   store<u64>(item, version, ITEM_VERSION);
   store<u32>(item, lifetime, ITEM_LIFETIME);
   const packed = flags | (policyState << 8) | (kind << 16);
-  if (isLong(keyLength, inlineLength)) {
+  if (base != 0 || isLong(keyLength, inlineLength)) {
     store<u32>(item, packed, ITEM_STATE);
     store<u16>(item, u16(inlineLength), ITEM_VALUE_LENGTH);
     store<u16>(item, u16(keyLength), ITEM_LONG_KEY_LENGTH);
-    store<u16>(item, u16(inlineLength >> 16), ITEM_LONG_VALUE_LENGTH);
+    store<u16>(item, (inlineLength >> 16) | (base != 0 ? ITEM_RENEWED : 0), ITEM_LONG_VALUE_LENGTH);
+    if (base == 0) return;
+    store<u64>(item, base, ITEM_BASE_VERSION);
+    store<u32>(item, digest, ITEM_DIGEST);
+    store<u16>(item, 0, ITEM_SEEN);
   } else {
     store<u32>(item, packed | (keyLength << 24), ITEM_STATE);
     store<u16>(item, u16(inlineLength), ITEM_VALUE_LENGTH);

@@ -35,13 +35,13 @@ function goesToPages(keyLength: u32, length: u32): bool {
 }
 
 /** STATUS_OK if such an item can ever fit. One value may take at most half of the arena. */
-export function fitsArena(keyLength: u32, length: u32): u32 {
+export function fitsArena(keyLength: u32, length: u32, renewed: bool = false): u32 {
   if (!goesToPages(keyLength, length)) {
-    return itemBytesFor(keyLength, length) + locationBytesFor(length) <= segmentBytes
+    return itemBytesFor(keyLength, length, renewed) + locationBytesFor(length) <= segmentBytes
       ? STATUS_OK : STATUS_TOO_LARGE;
   }
   if (pagesFor(length) > (segments / 2) * PAGES_PER_SEGMENT) return STATUS_NO_SPACE;
-  const bytes = itemBytesFor(keyLength, pageListBytes(length)) + locationBytesFor(length);
+  const bytes = itemBytesFor(keyLength, pageListBytes(length), renewed) + locationBytesFor(length);
   return bytes <= segmentBytes ? STATUS_OK : STATUS_NO_SPACE;
 }
 
@@ -81,21 +81,23 @@ export function needSegments(count: u32): void {
 /**
  * Builds an item; returns 0 if no memory is available now. ITEM_LOCATED in `flags` reserves a disk
  * location if there is a tier and the value is long enough. Pass `pending` for `insertItem`;
- * otherwise the item starts live, for `replaceEntry`.
+ * otherwise the item starts live, for `replaceEntry`. It is renewed unless `base` is 0.
  */
 export function buildItem(
   pool: u32, version: u64, expiryMs: u64, flags: u32, pending: bool, keyAt: u32, keyLength: u32,
-  valueAt: u32, length: u32, kind: u32, policyState: u32,
+  valueAt: u32, length: u32, kind: u32, policyState: u32, base: u64 = 0, digest: u32 = 0,
 ): u32 {
   const paged = goesToPages(keyLength, length);
   const inlineLength = paged ? pageListBytes(length) : length;
   if (locationBytesFor(length) == 0) flags &= ~ITEM_LOCATED;
-  const inlineBytes = itemBytesFor(keyLength, inlineLength);
+  const inlineBytes = itemBytesFor(keyLength, inlineLength, base != 0);
   const item = reserve(pool, inlineBytes + locationBytes(flags));
   if (item == 0) return 0;
   const lifetime = lifetimeFor(version, expiryMs);
   const state = (pending ? STATE_PENDING : STATE_LIVE) | flags | (paged ? ITEM_PAGED : 0);
-  writeItemHeader(item, version, lifetime, state, keyLength, inlineLength, kind, policyState);
+  writeItemHeader(
+    item, version, lifetime, state, keyLength, inlineLength, kind, policyState, base, digest,
+  );
   if (flags & ITEM_LOCATED) store<u64>(item + inlineBytes, 0);
   copyBytes(itemKeyAt(item), keyAt, keyLength);
   if (paged) {
@@ -135,20 +137,25 @@ export function buildSimpleItem(
 }
 
 /**
- * Builds a live copy of `old` with a new version and expiry. The copy shares its pages. It keeps
- * ITEM_MERGED, because the version of a touch can still be below the floor.
+ * Builds a live copy of `old` with a new version and expiry, and no disk location yet. The copy
+ * shares its pages. It keeps ITEM_MERGED, because the version of a touch can still be below the
+ * floor. It is renewed unless `base` is 0.
  */
-export function buildCopy(old: u32, pool: u32, version: u64, expiryMs: u64, policyState: u32): u32 {
+export function buildCopy(
+  old: u32, pool: u32, version: u64, expiryMs: u64, merged: u32, policyState: u32, base: u64,
+  digest: u32,
+): u32 {
   const keyLength = itemKeyLength(old);
   const inlineLength = itemInlineLength(old);
-  const flags = (itemFlags(old) & ~ITEM_UNLINKED) | STATE_LIVE;
-  const inlineBytes = itemBytesFor(keyLength, inlineLength);
+  const flags = (itemFlags(old) & ~ITEM_UNLINKED) | merged | STATE_LIVE;
+  const inlineBytes = itemBytesFor(keyLength, inlineLength, base != 0);
   const item = reserve(pool, inlineBytes + locationBytes(flags));
   if (item == 0) return 0;
   const lifetime = lifetimeFor(version, expiryMs);
   if (flags & ITEM_LOCATED) store<u64>(item + inlineBytes, 0);
   writeItemHeader(
-    item, version, lifetime, flags, keyLength, inlineLength, itemKind(old), policyState,
+    item, version, lifetime, flags, keyLength, inlineLength, itemKind(old), policyState, base,
+    digest,
   );
   memory.copy(itemKeyAt(item), itemKeyAt(old), keyLength + inlineLength);
   // Unlike a write, the request is far smaller than the copy.

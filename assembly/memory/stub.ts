@@ -2,8 +2,8 @@
  * Stubs: the in-memory remainder of an item whose value is only in the data log.
  *
  * With a disk tier, an item whose value has at least `tierMinBytes` reserves a location after the
- * value: the position of this version's record in the data log. The log thread fills it in after
- * writing the record. Evicting such an item leaves a stub:
+ * value: the position in the data log of the record with its base version (`renewal.ts`). The log
+ * thread fills it in after writing the record. Evicting such an item leaves a stub:
  *
  *   item   | header, LOCATED | key | value                                 | location u64 |
  *   stub   | header, LOCATED | key | length of value u32 | prefix hash u32 | location u64 |
@@ -33,12 +33,13 @@ import {
   COUNTER_STUBS_ADDED, COUNTER_STUBS_REMOVED, COUNTER_STUB_BYTES_ADDED, COUNTER_STUB_BYTES_REMOVED,
   count, countBy, countItems, countNet,
 } from "../base/counters";
-import { RECORD_HEADER_BYTES, tierMib, tierMinBytes } from "../base/layout";
+import { RECORD_HEADER_BYTES, alignUp, tierMib, tierMinBytes } from "../base/layout";
 import { TYPE_EXPIRING_HASH } from "../base/wire";
 import { CURSOR_STUB, allocate, commitItem, sealCursor } from "./allocator";
 import {
-  ITEM_LOCATED, ITEM_PAGED, STATE_LIVE, STATE_PENDING, expiryFrom, itemBytesFor, itemFlags,
-  itemInlineAt, itemInlineLength, itemKeyAt, itemKeyLength, itemKind, writeItemHeader,
+  ITEM_ALIGN, ITEM_LOCATED, ITEM_PAGED, STATE_LIVE, STATE_PENDING, expiryFrom, itemBytesFor,
+  itemFlags, itemInlineAt, itemInlineLength, itemKeyAt, itemKeyLength, itemKind, itemLength,
+  writeItemHeader,
 } from "./item";
 
 export const LOCATION_BYTES: u32 = 8;
@@ -70,7 +71,7 @@ export function isStub(item: u32): bool {
 /** The offset of the location field of an item with ITEM_LOCATED. */
 @inline
 function locationAt(item: u32): u32 {
-  return item + itemBytesFor(itemKeyLength(item), itemInlineLength(item));
+  return item + alignUp(itemLength(item), ITEM_ALIGN);
 }
 
 /** The disk location of an item's value, or LOCATION_NONE if unknown. */
@@ -160,13 +161,14 @@ export function sealStubsEarly(): void {
 /** Builds a stub; returns 0 if no memory is available now. Pass `pending` for `insertItem`. */
 export function buildStub(
   version: u64, lifetime: u32, merged: u32, pending: bool, keyAt: u32, keyLength: u32, kind: u32,
-  length: u32, prefixHash: u32, deadlineMs: u64, location: u64,
+  length: u32, prefixHash: u32, deadlineMs: u64, location: u64, base: u64, digest: u32,
 ): u32 {
-  const bytes = itemBytesFor(keyLength, stubInlineBytes(kind)) + LOCATION_BYTES;
+  const inlineLength = stubInlineBytes(kind);
+  const bytes = itemBytesFor(keyLength, inlineLength, base != 0) + LOCATION_BYTES;
   const stub = allocate(CURSOR_STUB, bytes, 0, 0);
   if (stub == 0) return 0;
   const state = (pending ? STATE_PENDING : STATE_LIVE) | ITEM_LOCATED | merged;
-  writeItemHeader(stub, version, lifetime, state, keyLength, stubInlineBytes(kind), kind, 0);
+  writeItemHeader(stub, version, lifetime, state, keyLength, inlineLength, kind, 0, base, digest);
   memory.copy(itemKeyAt(stub), keyAt, keyLength);
   store<u32>(itemInlineAt(stub), length);
   store<u32>(itemInlineAt(stub), prefixHash, STUB_PREFIX_HASH);

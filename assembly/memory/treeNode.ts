@@ -24,7 +24,9 @@
  * `docs/internals/concurrency.md` lists the invariants that make reclaiming nodes safe.
  */
 import { valueBytesMax } from "../base/layout";
-import { ITEM_TREE, itemFlags, itemInlineAt, itemInlineLength, segmentOfItem } from "./item";
+import {
+  ITEM_SEEN, ITEM_TREE, isRenewed, itemFlags, itemInlineAt, itemInlineLength, segmentOfItem,
+} from "./item";
 import { hasScores } from "./packed";
 import { addDead } from "./segment";
 
@@ -122,17 +124,18 @@ export function headRoot(head: u32, order: u32): u32 {
 }
 
 /**
- * Notes that a head has been in the table. Call before trying to replace or remove it, so that lane
- * recovery can tell whether the edit that built it was applied.
+ * Notes that a head or a renewed item has been in the table. Call before trying to replace or
+ * remove an item, so that lane recovery can tell whether the change that built it was applied.
  */
 @inline
-export function markSeen(head: u32): void {
-  store<u8>(itemInlineAt(head), 1, HEAD_SEEN);
+export function markSeen(item: u32): void {
+  if (isTree(item)) store<u8>(itemInlineAt(item), 1, HEAD_SEEN);
+  else if (isRenewed(item)) store<u8>(item, 1, ITEM_SEEN);
 }
 
 @inline
-export function wasSeen(head: u32): bool {
-  return atomic.load<u8>(itemInlineAt(head), HEAD_SEEN) != 0;
+export function wasSeen(item: u32): bool {
+  return atomic.load<u8>(isTree(item) ? itemInlineAt(item) + HEAD_SEEN : item + ITEM_SEEN) != 0;
 }
 
 @inline

@@ -166,8 +166,9 @@ export function versionAfter(item: u32): u64 {
 
 /**
  * The version for changing only the expiry of `item`, which is alive. A node without replication
- * uses its clock, so that recovery counts the item as recently written. So does a client's touch in
- * a durable database, whose writes all come from one master, and must win over an earlier one's.
+ * uses its clock, so that recovery counts a small item as recently written. So does a client's
+ * touch in a durable database, whose writes all come from one master, and must win over an earlier
+ * one's.
  */
 @inline
 export function versionOfTouch(item: u32, mustWin: bool): u64 {

@@ -550,7 +550,7 @@ function setExpiry(expiry: u64): void {
     return;
   }
   residentItem();
-  // Only a tree can record a new expiry without its elements.
+  // A tree is built in steps, whereas the digest for a renewal takes one pass over all elements.
   const isPacked = isCollection(kind) && !isTree(item);
   if (isPacked && length() > packedBytesMax && !isInStagingArea(item)) buildStored();
   if (isStaging) {

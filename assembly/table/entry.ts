@@ -157,7 +157,7 @@ export function replaceEntry(at: u32, entry: u64, hash: u64, item: u32, samePage
   const policyState = u32(load<u8>(item, ITEM_POLICY_STATE));
   const old = entryItem(entry);
   const retires = !samePages && isIndirect(old);
-  if (isTree(old)) markSeen(old);
+  markSeen(old);
   if (retires) setRemoving(old);
   const stamp = isOtherForm(old, item) ? entry & ENTRY_STAMP : newStamp(item);
   if (!swapEntry(at, entry, entryOf(hash, item) | stamp)) {
@@ -200,7 +200,7 @@ export function dropEntry(at: u32, entry: u64, hash: u64, version: u64): bool {
   raiseFloor(hash, version);
   const item = entryItem(entry);
   const retires = isIndirect(item);
-  if (isTree(item)) markSeen(item);
+  markSeen(item);
   if (retires) setRemoving(item);
   const removed = swapEntry(at, entry, 0);
   if (removed) {
@@ -243,7 +243,7 @@ export function removeDead(at: u32, entry: u64, hash: u64): bool {
 export function moveEntry(at: u32, entry: u64, hash: u64, copy: u32): bool {
   const policyState = u32(load<u8>(copy, ITEM_POLICY_STATE));
   const old = entryItem(entry);
-  if (isTree(old)) markSeen(old);
+  markSeen(old);
   if (!swapEntry(at, entry, entryOf(hash, copy) | (entry & ENTRY_STAMP))) return false;
   if (hasRegions()) {
     joinRegion(policyState);

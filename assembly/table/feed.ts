@@ -17,6 +17,10 @@
  *   value    0 ticket u64 | 8 previous version u64 | 16 previous digest u32 | 20 new digest u32
  *            24 operations
  *
+ * That of a renewal (`renewal.ts`) is replicated like an edit, and told from one by its length:
+ *
+ *   value    0 ticket u64 | 8 base version u64 | 16 digest u32
+ *
  * Edits of one key may be in different feeds. Each takes its ticket between reserving its record
  * and its compare-and-swap, so a key's tickets increase, and a consumer can restore their order.
  *
@@ -38,16 +42,22 @@ import {
   L_EDITED, L_FEED_HEAD, L_FEED_PEERS_TAIL, L_FEED_PREPARED, L_FEED_TAIL, RECORD_HEADER_BYTES,
   feedAt_, feedBytes_, feedRing, laneAt, laneBlock,
 } from "../base/layout";
-import { ENCODING_PART } from "../base/wire";
+import { ENCODING_PART, STATUS_OK, TYPE_SIBLINGS } from "../base/wire";
+import { isBeyondHorizon } from "../memory/expiryHorizon";
 import { hashKey, hashOfItem } from "../memory/hash";
 import {
-  ITEM_TOMBSTONE, itemExpiryMs, itemFlags, itemKeyAt, itemKeyLength, itemKind, itemVersion,
+  ITEM_TOMBSTONE, itemDatabase, itemExpiryMs, itemFlags, itemKeyAt, itemKeyLength, itemKind,
+  itemVersion, renewedBase, renewedDigest,
 } from "../memory/item";
 import { compareValue, copyValue, valueLength } from "../memory/itemStatus";
 import { isPart } from "../memory/packed";
+import { fitsArena } from "../memory/pendingItem";
 import { durableDatabases, isDurable, isDurableItem } from "../memory/quota";
+import { RENEWAL_MIN_BYTES, recordedDigest } from "../memory/renewal";
 import { headBaseVersion, headDigest, isDraft, isTree, wasSeen } from "../memory/treeNode";
-import { floorVersion, raiseClearVersion, setReplicated, targetVersion } from "../memory/version";
+import {
+  floorVersion, nowMs, raiseClearVersion, setReplicated, targetVersion,
+} from "../memory/version";
 import { beginDurableWrite, endDurableWrite } from "./consistentCut";
 import { isLocking } from "./keyLocks";
 import { entryItem, find, findItem, foundEntry } from "./table";
@@ -61,16 +71,24 @@ export const RECORD_PURGE: u32 = 5;
 export const RECORD_EDIT: u32 = 7;
 /** A part of a collection. The last one, which changes the key, is a put. */
 export const RECORD_PART: u32 = 8;
+export const RECORD_RENEWAL: u32 = 10;
 
 export const EDIT_PREVIOUS_VERSION: u32 = 8;
 export const EDIT_PREVIOUS_DIGEST: u32 = 16;
 export const EDIT_NEW_DIGEST: u32 = 20;
 export const EDIT_HEADER_BYTES: u32 = 24;
+export const RENEWAL_BYTES: u32 = 20;
 /** The origin of a record that repeats a value for the disk tier: see `checkpoint.ts`. */
 export const ORIGIN_CHECKPOINT: u32 = 1;
 
 /** An empty ring restarts at its front once its head is past this offset. */
 export const FEED_FRONT_BYTES: u32 = 1 << 20;
+
+/**
+ * A follower of a durable database that has lost a value before its renewal arrives must have all
+ * its keys compared. So a value that is this close to its expiry is recorded whole.
+ */
+const RENEWAL_MARGIN_MS: u64 = 10000;
 
 const RECORD_KIND: u32 = 4;
 const RECORD_ENCODING: u32 = 5;
@@ -228,32 +246,59 @@ function prepareRecordOf(item: u32): bool {
   return true;
 }
 
-/** Half a digest is enough, because it only tells values of the same version apart. */
-@inline
-export function recordedDigest(digest: u64): u32 {
-  return u32(digest ^ (digest >> 32));
-}
-
 /** Writes the record of the edit that turns `old` into `head`; false if the ring is full. */
 export function prepareEdit(old: u32, head: u32, operationsAt: u32, operationBytes: u32): bool {
   if (!isFeedEnabled) return true;
   const keyLength = itemKeyLength(head);
   const length = EDIT_HEADER_BYTES + recordedLength(operationBytes);
-  const bytes = recordBytes(keyLength, length);
-  const at = reserveRecord(bytes, isDurableItem(head));
+  const digest = recordedDigest(headDigest(old));
+  const at = beginEditRecord(RECORD_EDIT, head, length, itemVersion(old), digest);
   if (at == 0) return false;
-  const expiry = itemExpiryMs(head);
-  writeRecordHeader(at, RECORD_EDIT, itemKind(head), keyLength, itemVersion(head), expiry, length);
-  copyVectors(at + RECORD_HEADER_BYTES, itemKeyAt(head), keyLength);
   const valueAt = at + RECORD_HEADER_BYTES + keyLength;
-  store<u64>(valueAt, atomic.add<u64>(H_TICKET, 1));
-  store<u64>(valueAt, itemVersion(old), EDIT_PREVIOUS_VERSION);
-  store<u32>(valueAt, recordedDigest(headDigest(old)), EDIT_PREVIOUS_DIGEST);
   store<u32>(valueAt, recordedDigest(headDigest(head)), EDIT_NEW_DIGEST);
   copyVectors(valueAt + EDIT_HEADER_BYTES, operationsAt, length - EDIT_HEADER_BYTES);
-  store<u32>(laneAt, head, L_EDITED);
-  store<u32>(at, bytes);
+  store<u32>(at, recordBytes(keyLength, length));
   return true;
+}
+
+/**
+ * Whether a new expiry for an item that is no tree is recorded as a renewal. Siblings are not,
+ * because a peer joins them with its own.
+ */
+export function isRenewable(item: u32): bool {
+  const length = valueLength(item);
+  if (!isFeedEnabled || recordedLength(length) < RENEWAL_MIN_BYTES) return false;
+  const expiryMs = itemExpiryMs(item);
+  if (expiryMs < nowMs + RENEWAL_MARGIN_MS && isBeyondHorizon(itemDatabase(item), expiryMs)) {
+    return false;
+  }
+  return itemKind(item) != TYPE_SIBLINGS
+    && fitsArena(itemKeyLength(item), length, true) == STATUS_OK;
+}
+
+/** Writes the record of a renewed item about to be published; false if the ring is full. */
+export function prepareRenewal(item: u32): bool {
+  const digest = renewedDigest(item);
+  const at = beginEditRecord(RECORD_RENEWAL, item, RENEWAL_BYTES, renewedBase(item), digest);
+  if (at != 0) store<u32>(at, recordBytes(itemKeyLength(item), RENEWAL_BYTES));
+  return at != 0;
+}
+
+/** Writes what an edit and a renewal have in common. Returns the record's offset, or 0. */
+@inline
+function beginEditRecord(kind: u32, item: u32, length: u32, previous: u64, digest: u32): u32 {
+  const keyLength = itemKeyLength(item);
+  const at = reserveRecord(recordBytes(keyLength, length), isDurableItem(item));
+  if (at == 0) return 0;
+  const expiry = itemExpiryMs(item);
+  writeRecordHeader(at, kind, itemKind(item), keyLength, itemVersion(item), expiry, length);
+  copyVectors(at + RECORD_HEADER_BYTES, itemKeyAt(item), keyLength);
+  const valueAt = at + RECORD_HEADER_BYTES + keyLength;
+  store<u64>(valueAt, atomic.add<u64>(H_TICKET, 1));
+  store<u64>(valueAt, previous, EDIT_PREVIOUS_VERSION);
+  store<u32>(valueAt, digest, EDIT_PREVIOUS_DIGEST);
+  store<u32>(laneAt, item, L_EDITED);
+  return at;
 }
 
 /** Writes the record of the part that leads to `head`; false if the ring is full. */
@@ -344,9 +389,9 @@ export function recoverFeed(n: u32): void {
 function wasApplied(n: u32, at: u32): bool {
   const kind = u32(load<u8>(at, RECORD_KIND));
   if (kind == RECORD_FILLER) return true;
-  if (kind == RECORD_EDIT || isPart(load<u8>(at, RECORD_ENCODING))) {
-    const head = load<u32>(laneBlock(n), L_EDITED);
-    return findItem(hashOfItem(head), head) || wasSeen(head);
+  if (kind == RECORD_EDIT || kind == RECORD_RENEWAL || isPart(load<u8>(at, RECORD_ENCODING))) {
+    const edited = load<u32>(laneBlock(n), L_EDITED);
+    return findItem(hashOfItem(edited), edited) || wasSeen(edited);
   }
   if (kind == RECORD_CLEAR) {
     const cleared = targetVersion(u32(load<u8>(at, RECORD_ENCODING)));

@@ -18,7 +18,7 @@ export function remoteFamilies(reports: readonly RemoteReport[]): Family[] {
     ),
     family('lag_records', 'Writes queued for the slowest remote node', (it) => it.lagRecords),
     family('writes_total', 'Local writes passed to the remote cluster', (it) => it.sentWrites),
-    family('whole_values_total', 'Collections sent in place of edits', (it) => it.sentWholeValues),
+    family('whole_values_total', 'Values sent in place of edits', (it) => it.sentWholeValues),
     family('rejected_total', 'Writes that a remote node rejected', (it) => it.rejectedWrites),
     family('resyncs_total', 'Completed resyncs from a remote node', (it) => it.resyncs),
     family('resync_items_total', 'Items and tombstones copied by resync', (it) => it.resyncedItems),

@@ -40,8 +40,8 @@ function peerFamilies(lags: readonly PeerLag[]): Family[] {
     byPeer('connected', '1 if the peer is connected', (it) => +it.connected),
     byPeer('hints', 'Hints stored for the peer', (it) => it.hints),
     byPeer('hint_bytes', 'Bytes of hints stored for the peer', (it) => it.hintBytes),
-    byPeer('edits_total', 'Edits of large collections sent to the peer', (it) => it.sentEdits),
-    byPeer('whole_values_total', 'Collections sent in place of edits', (it) => it.sentWholeValues),
+    byPeer('edits_total', 'Edits and renewals sent to the peer', (it) => it.sentEdits),
+    byPeer('whole_values_total', 'Values sent in place of edits', (it) => it.sentWholeValues),
   ]);
 }
 

@@ -11,16 +11,20 @@
 import { asBuffer } from '../base/asBuffer.js';
 import { invariant } from '../base/invariant.js';
 import { cached } from '../base/memoize.js';
-import { u32At } from '../protocol/bytes.js';
+import { u32At, viewOf } from '../protocol/bytes.js';
 import { isPart, PART_START_AT, probeDraftRequest } from '../protocol/parts.js';
 import { RequestReader } from '../protocol/requestReader.js';
 import { STATUS } from '../protocol/status.js';
 import { toLatin1 } from '../protocol/text.js';
 import {
+  FLAG_EDIT_RECORD,
+  FLAG_NO_VALUE,
   FLAG_TOMBSTONE,
   FLAG_VERSION,
   OP_MERGE,
   PART_HEADER_BYTES,
+  RENEWAL_BYTES,
+  REQUEST_FLAGS_AT,
   RESPONSE_STATUS_AT,
 } from '../protocol/wire.js';
 import { LOCAL_REPLICA } from '../security/principal.js';
@@ -45,7 +49,7 @@ export interface BatchApplierDeps
 interface Batch {
   /** The requests that have not run, in frames that fit the inbox. */
   readonly parts: Uint8Array[];
-  /** The requests of `probesOf` that have not run. */
+  /** The requests of `draftProbesOf` and `renewalProbesOf` that have not run. */
   readonly probes: Uint8Array[];
   readonly hasValues: boolean;
   readonly responses: Uint8Array[];
@@ -67,7 +71,7 @@ const MAX_ATTEMPTS = 30_000;
  * Asks for the drafts that a batch commits but does not begin. Without one, the rest of its
  * transaction must not be applied either: a RENAME would only remove its source.
  */
-function probesOf(frame: Uint8Array): Uint8Array[] {
+function draftProbesOf(frame: Uint8Array): Uint8Array[] {
   const probes: Uint8Array[] = [];
   const firstParts = new Map<string, Buffer>();
   for (const request = new RequestReader(frame); request.next(); ) {
@@ -81,6 +85,26 @@ function probesOf(frame: Uint8Array): Uint8Array[] {
     const version = request.field(FLAG_VERSION) ?? 0n;
     if (first.readBigUInt64LE() === value.readBigUInt64LE())
       probes.push(probeDraftRequest({ key, encoding, version, value }, start));
+  }
+  return probes;
+}
+
+const isRenewal = ({ flags, valueAt, end }: RequestReader): boolean =>
+  (flags & FLAG_EDIT_RECORD) !== 0 && end - valueAt === RENEWAL_BYTES;
+
+/**
+ * Asks for the values that a batch renews but does not bring. One may have expired here while the
+ * batch was under way, and refusing only its renewal would leave this copy partial.
+ */
+function renewalProbesOf(frame: Uint8Array): Uint8Array[] {
+  const probes: Uint8Array[] = [];
+  const keys = new Set<string>();
+  for (const request = new RequestReader(frame); request.next(); ) {
+    const isFirst = keys.size < keys.add(toLatin1(request.key())).size;
+    if (!isFirst || !isRenewal(request)) continue;
+    const probe = Uint8Array.from(frame.subarray(request.at, request.end));
+    viewOf(probe).setUint16(REQUEST_FLAGS_AT, request.flags | FLAG_NO_VALUE, true);
+    probes.push(probe);
   }
   return probes;
 }
@@ -100,18 +124,23 @@ function batchOf(
   let status: number = STATUS.OK;
   let hasValues = false;
   let hasParts = false;
+  let hasRenewals = false;
   let start = 0;
   while (request.next()) {
     if (request.end - request.at > maxRequestBytes) status = STATUS.TOO_LARGE;
     hasValues ||= request.opcode === OP_MERGE && (request.flags & FLAG_TOMBSTONE) === 0;
     hasParts ||= isPart(request.encoding);
+    hasRenewals ||= isRenewal(request);
     if (request.end - start <= PART_BYTES || request.at === start) continue;
     parts.push(frame.subarray(start, request.at));
     start = request.at;
   }
   if (request.malformed) status = STATUS.BAD_REQUEST;
   if (start < frame.length) parts.push(frame.subarray(start));
-  const probes = hasParts && status === STATUS.OK ? probesOf(frame) : [];
+  const probes = [
+    ...(hasParts && status === STATUS.OK ? draftProbesOf(frame) : []),
+    ...(hasRenewals && status === STATUS.OK ? renewalProbesOf(frame) : []),
+  ];
   return { parts, probes, hasValues, responses: [], ...callbacks, status, hasBegun: false };
 }
 

@@ -261,7 +261,7 @@ const isMerge = ({ pending }: { readonly pending: PendingRead }): boolean =>
 
 /** The response to a read, exactly as the core would make it. */
 function hitOf(pending: PendingRead, value: Uint8Array, nowMs: number): Response {
-  const { version, expiryMs, kind } = pending;
+  const { itemVersion: version, expiryMs, kind } = pending;
   const { id, opcode, flags } = firstRequest(pending.request);
   return {
     id,

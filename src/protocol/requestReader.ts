@@ -52,6 +52,7 @@ import {
   OP_PURGE,
   OP_SCAN,
   OP_SET,
+  RENEWAL_BYTES,
   REQUEST_DEADLINE_AT,
   REQUEST_ENCODING_AT,
   REQUEST_FLAGS_AT,
@@ -253,11 +254,11 @@ export class RequestReader {
   }
 
   #isEditRecordValid(): boolean {
-    return (
-      (this.flags & ~EDIT_RECORD_FLAGS) === 0 &&
-      collectionTypeOf(this.encoding) !== undefined &&
-      this.end - this.valueAt >= EDIT_RECORD_HEADER_BYTES
-    );
+    const { encoding } = this;
+    const length = this.end - this.valueAt;
+    if ((this.flags & ~EDIT_RECORD_FLAGS) !== 0) return false;
+    if (length === RENEWAL_BYTES) return encoding !== TYPE_SIBLINGS && !isPart(encoding);
+    return collectionTypeOf(encoding) !== undefined && length >= EDIT_RECORD_HEADER_BYTES;
   }
 
   /** FILL names its lease, and a release has no value. */

@@ -234,6 +234,9 @@ export const FLAG_OFFER = FLAG_DELTA;
 export const FLAG_FINGERPRINT = FLAG_INITIAL;
 /** The field of `FLAG_LIMIT` in a peer's GET, which it makes a read notice: the key's usage. */
 export const FLAG_USAGE = FLAG_LIMIT;
+/** Two fields in a MERGE of recovery: the base version and the digest of a renewed value. */
+export const FLAG_BASE = FLAG_DELTA;
+export const FLAG_DIGEST = FLAG_LIMIT;
 
 export const MAX_U64 = 2n ** 64n - 1n;
 
@@ -251,6 +254,8 @@ export const FLAG_WITH_EXPIRY = FLAG_KEEP_TTL;
 export const FLAG_RETURN_OLD = 1 << 11;
 /** The same bit in a MERGE: the value is that of an edit record. */
 export const FLAG_EDIT_RECORD = FLAG_RETURN_OLD;
+/** An edit record whose value has this length is a renewal. */
+export const RENEWAL_BYTES = 20;
 /** Modifier: return the version and remaining TTL. */
 export const FLAG_WITH_META = 1 << 12;
 /** Modifier: the merged record is a tombstone. */

@@ -9,6 +9,7 @@
  *   edit     the value: 0 ticket u64 | 8 previous version u64 | 16 previous digest u32
  *            20 new digest u32 | 24 operations (`operations.ts`); none for a touch, or if the
  *            feed omits values
+ *   renewal  the value: 0 ticket u64 | 8 base version u64 | 16 digest u32
  *
  *        tail                position             head
  *   ──────┴────────────────────┴────────────────────┴──────   byte positions, modulo 2^32
@@ -23,9 +24,9 @@ export type FeedConsumer = 'log' | 'peers' | 'watch';
 
 /**
  * `put` and `remove` write one key, `purge` drops a key this node no longer owns, and `clear`
- * removes all keys. An `edit` changes elements of a large collection; a MERGE with
- * `FLAG_EDIT_RECORD` and the record's value applies it. A `part` of a collection changes no key:
- * the last part, which does, is a `put`.
+ * removes all keys. An `edit` changes elements of a large collection, or is the renewal of a large
+ * value; a MERGE with `FLAG_EDIT_RECORD` and the record's value applies it. A `part` of a
+ * collection changes no key: the last part, which does, is a `put`.
  */
 export type RecordKind = 'put' | 'remove' | 'clear' | 'purge' | 'edit' | 'part';
 
@@ -43,6 +44,9 @@ const KINDS: readonly (RecordKind | undefined)[] = [
   undefined,
   'edit',
   'part',
+  undefined,
+  // Only the data log tells a renewal from an edit.
+  'edit',
 ];
 const ORIGIN_CHECKPOINT = 1;
 const TWO_32 = 2 ** 32;

@@ -146,10 +146,12 @@ export class ArenaMap {
     if (keyLength !== 0) {
       return { keyLength, inlineLength: low, headerBytes: this.constant('ITEM_HEADER_BYTES') };
     }
+    const high = half('ITEM_LONG_VALUE_LENGTH');
+    const renewed = high & this.constant('ITEM_RENEWED');
     return {
       keyLength: half('ITEM_LONG_KEY_LENGTH'),
-      inlineLength: low + half('ITEM_LONG_VALUE_LENGTH') * 0x1_0000,
-      headerBytes: this.constant('ITEM_LONG_HEADER_BYTES'),
+      inlineLength: low + (high - renewed) * 0x1_0000,
+      headerBytes: this.constant(renewed ? 'ITEM_RENEWED_HEADER_BYTES' : 'ITEM_LONG_HEADER_BYTES'),
     };
   }
 

@@ -2,7 +2,15 @@
 import type { Operation } from './history.js';
 import type { World } from './world.js';
 
-const KINDS = { 0: 'filler', 1: 'put', 2: 'remove', 3: 'clear', 7: 'edit', 8: 'part' } as const;
+const KINDS = {
+  0: 'filler',
+  1: 'put',
+  2: 'remove',
+  3: 'clear',
+  7: 'edit',
+  8: 'part',
+  10: 'renewal',
+} as const;
 
 interface FeedRecord {
   readonly kind: (typeof KINDS)[keyof typeof KINDS];
@@ -81,11 +89,13 @@ export function checkFeeds(world: World, finals: readonly Operation[]): void {
     const key = String(request.key);
     const record = last.get(key);
     const published = record === undefined || record.kind === 'remove' ? undefined : record;
+    const base = published?.kind === 'renewal' && published.value.readBigUInt64LE(8);
+    const put = records.find((it) => it.key === key && it.version === base) ?? published;
     const same =
       published === undefined
         ? response?.value === undefined
         : published.version === response?.version &&
-          published.value.equals(response.value ?? Buffer.alloc(0));
+          put?.value.equals(response.value ?? Buffer.alloc(0));
     if (same) continue;
     throw new Error(
       `the feeds have "${key}" at version ${published?.version}, the table at ${response?.version}`,

@@ -51,6 +51,7 @@ const HEADINGS = [
   'BLOCKS',
   'PUTS',
   'EDITS',
+  'RENEWALS',
   'REMOVES',
   'CLEARS',
   'FROM',
@@ -63,7 +64,8 @@ function formatVersionTime(version: bigint): string {
 
 function toRow(file: FileReport): string[] {
   const { footer } = file;
-  const counts = [footer.puts, footer.edits, footer.removes, footer.clears].map(String);
+  const { puts, edits, renewals, removes, clears } = footer;
+  const counts = [puts, edits, renewals, removes, clears].map(String);
   const times = [formatVersionTime(footer.minVersion), formatVersionTime(footer.maxVersion)];
   const sizes = [String(file.fileBytes), String(file.blocks)];
   return [file.name, file.purpose ?? '?', ...sizes, ...counts, ...times, describeCondition(file)];
@@ -72,13 +74,13 @@ function toRow(file: FileReport): string[] {
 function toJson(file: FileReport): object {
   const { footer, trailingBlocks, name, purpose, condition, fileBytes, end, problem, blocks } =
     file;
-  const { records, puts, edits, removes, clears, bytes } = footer;
+  const { records, puts, edits, renewals, removes, clears, bytes } = footer;
   const versions = {
     lowest: String(footer.minVersion),
     highest: String(footer.maxVersion),
     cleared: String(footer.clearVersions.reduce(higherVersion)),
   };
-  const counts = { blocks, records, puts, edits, removes, clears, bytes };
+  const counts = { blocks, records, puts, edits, renewals, removes, clears, bytes };
   return {
     name,
     purpose,

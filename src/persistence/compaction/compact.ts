@@ -15,6 +15,9 @@
  * value and version. A copy of the put would be placed after newer files, and so outlive their
  * edits. The first part of a collection is replaced in the same way, and the others are dropped.
  *
+ * Renewals are not copied either. A put that is the base of the stored item is live, and a new
+ * renewal follows its copy, for the same reason.
+ *
  * Clears are the exception. A slower thread may log a write after the clear that removed it, so the
  * highest clear of each target is copied, until it has ended (`Compactor.hasDroppedClears`).
  */
@@ -53,7 +56,13 @@ import { closing, isResourceExhausted } from '../disk/device.js';
 import type { DamageLocation } from '../format/damage.js';
 import type { FileScan } from '../format/fileScan.js';
 import { LogFile } from '../format/logFile.js';
-import { encodeRecord, type RecordCursor, recordOfResponse } from '../format/record.js';
+import {
+  encodeRecord,
+  RENEWAL_MIN_BYTES,
+  type RecordCursor,
+  recordOfResponse,
+  renewalOfResponse,
+} from '../format/record.js';
 import { scanFinishedFile } from '../format/verify.js';
 import type { LoadDeps, LoadFile } from '../recovery/load.js';
 import { isCancelled, type SaveTask } from '../recovery/residentFile.js';
@@ -62,8 +71,11 @@ import { isCancelled, type SaveTask } from '../recovery/residentFile.js';
 const SYNC_BYTES = 4 << 20;
 const WRITE_BYTES = 256 * 1024;
 const LOOKUP_FLAGS = FLAG_PEEK | FLAG_NO_VALUE | FLAG_WITH_META;
-/** The response then has the current value, if it is the result of edits to this version. */
-const COLLECTION_FLAGS = LOOKUP_FLAGS | FLAG_CURSOR | FLAG_WITH_EXPIRY;
+/**
+ * The response then has the current value, if it is the result of edits to this version, or the
+ * value's digest, if this version has been renewed.
+ */
+const BASE_FLAGS = LOOKUP_FLAGS | FLAG_CURSOR | FLAG_WITH_EXPIRY;
 const EMPTY = new Uint8Array(0);
 /** How long to wait for a collection that is arriving in parts, or for a free snapshot. */
 const BUSY_WAIT_MS = 60_000;
@@ -203,7 +215,9 @@ class LivenessFilter {
       const id = candidates.length;
       const key = cursor.key();
       const version = cursor.version();
-      const flags = collectionTypeOf(encoding) === undefined ? LOOKUP_FLAGS : COLLECTION_FLAGS;
+      const mayBeBase =
+        cursor.valueLength >= RENEWAL_MIN_BYTES || collectionTypeOf(encoding) !== undefined;
+      const flags = mayBeBase ? BASE_FLAGS : LOOKUP_FLAGS;
       encodeRequest(this.#frame, { id, opcode: OP_GET, flags, cursor: version, key });
       const status = isTombstone ? STATUS.NOT_FOUND : STATUS.OK;
       candidates.push({ record: bytes.subarray(at, at + size), key, version, status });
@@ -219,6 +233,8 @@ class LivenessFilter {
       if (response.status === STATUS.TOO_LARGE) oversized.push(key);
       if (response.status !== status) return;
       if (response.hasValue) live.push(encodeRecord(recordOfResponse(key, response)));
+      else if (response.status === STATUS.OK && response.bodyEnd > response.bodyAt)
+        live.push(record, encodeRecord(renewalOfResponse(key, version, response)));
       else if (response.version() === version) live.push(record);
     });
     yield* live;
@@ -230,7 +246,7 @@ class LivenessFilter {
     const name = asBuffer(key).toString('latin1');
     if (this.#replaced.has(name)) return;
     this.#replaced.add(name);
-    const lookup = { id: 0, opcode: OP_GET, flags: COLLECTION_FLAGS, cursor: MAX_U64, key };
+    const lookup = { id: 0, opcode: OP_GET, flags: BASE_FLAGS, cursor: MAX_U64, key };
     const response = this.#request(requestFrame(lookup));
     if (response.status === STATUS.TOO_LARGE) yield* this.#partsOf(key);
     else if (response.hasValue) yield encodeRecord(recordOfResponse(key, response));

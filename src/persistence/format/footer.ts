@@ -9,9 +9,11 @@
  *   56 bytes per bucket, 64 × u32
  *  312 highest version of a clear, for each target, 17 × u64, 0 = none
  *  448 edits u32       452 parts u32       456 ties u32        460 positions u32
+ *  464 renewals u32
  *
  * The writes are the puts, removes and edits. The parts of collections are also among those: the
  * last one is a put, and the others count as edits. The records of positions count nowhere else.
+ * Renewals are no writes, because they take no memory when they are loaded.
  */
 import { CLEAR_TARGETS, higherVersion, NO_CLEARS } from '../../base/databases.js';
 import { u64Of } from '../../protocol/bytes.js';
@@ -25,7 +27,8 @@ const EDITS_AT = CLEARS_AT + CLEAR_TARGETS * 8;
 const PARTS_AT = EDITS_AT + 4;
 const TIES_AT = PARTS_AT + 4;
 const POSITIONS_AT = TIES_AT + 4;
-export const FOOTER_BYTES = POSITIONS_AT + 4;
+const RENEWALS_AT = POSITIONS_AT + 4;
+export const FOOTER_BYTES = RENEWALS_AT + 4;
 const U32_MAX = 2 ** 32 - 1;
 
 export class Footer {
@@ -36,6 +39,7 @@ export class Footer {
   parts = 0;
   ties = 0;
   positions = 0;
+  renewals = 0;
   clears = 0;
   /** Total size of the writes, including headers. */
   bytes = 0;
@@ -53,7 +57,7 @@ export class Footer {
 
   /** Not stored: derived from the other counts. */
   get purges(): number {
-    return this.records - this.writes - this.clears;
+    return this.records - this.writes - this.clears - this.renewals;
   }
 
   /** The lowest version of a write, or 0 if there is none. */
@@ -75,7 +79,8 @@ export class Footer {
     const low = cursor.versionLow();
     this.records++;
     this.#updateMax(high, low);
-    if (kind === 'purge') return;
+    if (kind === 'renewal') this.renewals++;
+    if (kind === 'purge' || kind === 'renewal') return;
     if (kind === 'clear') {
       this.clears++;
       this.clearVersions = this.clearVersions.map((version, target) =>
@@ -127,6 +132,7 @@ export class Footer {
     view.setUint32(PARTS_AT, this.parts, true);
     view.setUint32(TIES_AT, this.ties, true);
     view.setUint32(POSITIONS_AT, this.positions, true);
+    view.setUint32(RENEWALS_AT, this.renewals, true);
     return bytes;
   }
 
@@ -145,6 +151,7 @@ export class Footer {
     footer.parts = word(PARTS_AT);
     footer.ties = word(TIES_AT);
     footer.positions = word(POSITIONS_AT);
+    footer.renewals = word(RENEWALS_AT);
     footer.bytes = long(16);
     if (footer.writes > 0) footer.#updateMin(word(28), word(24));
     footer.#updateMax(word(36), word(32));

@@ -1,7 +1,7 @@
 /**
- * Record format. A record holds the new state of one key, or an edit of a large collection. The
- * layout is identical to that of the change feed, so the log appends records with a single copy; a
- * test compares the two.
+ * Record format. A record holds the new state of one key, an edit of a large collection, or the
+ * renewal of a large value. The layout is identical to that of the change feed, so the log appends
+ * records with a single copy; a test compares the two.
  *
  *    0 size u32, a multiple of 8     4 kind u8     5 encoding u8     6 key length u16
  *    8 version u64                  16 expiry u64, Unix ms, 0 = never
@@ -10,13 +10,19 @@
  *
  *   value of an edit   0 ticket u64 | 8 previous version u64 | 16 previous digest u32
  *                      20 new digest u32 | 24 operations
+ *   of a renewal       0 ticket u64 | 8 base version u64 | 16 digest u32
  */
 import { isEarlyPart } from '../../protocol/parts.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
+import { RENEWAL_BYTES } from '../../protocol/wire.js';
 
 export const RECORD_HEADER_BYTES = 32;
 export const RECORD_ALIGN_BYTES = 8;
 export const EDIT_PREVIOUS_VERSION_AT = 8;
+export const RENEWAL_BASE_AT = 8;
+export const RENEWAL_DIGEST_AT = 16;
+/** The core renews no shorter value (`assembly/memory/renewal.ts`). */
+export const RENEWAL_MIN_BYTES = 256;
 
 /**
  * Record kinds as stored on disk. 0 is the feed's filler and never appears in a log. Only a backup
@@ -33,6 +39,7 @@ export const KIND = {
   edit: 7,
   part: 8,
   positions: 9,
+  renewal: 10,
 } as const;
 export type RecordKind = keyof typeof KIND;
 
@@ -57,6 +64,18 @@ export function recordOfResponse(key: Uint8Array, response: ResponseReader): Log
   const kind = isEarlyPart(encoding, bodyEnd - bodyAt) ? 'part' : 'put';
   const fields = { encoding, version: response.version() ?? 0n, expiryMs: response.expiryMs() };
   return { kind, ...fields, key, value: bytes.subarray(bodyAt, bodyEnd) };
+}
+
+/** The renewal of the put of version `base`, from a response that has the digest as its body. */
+export function renewalOfResponse(
+  key: Uint8Array,
+  base: bigint,
+  response: ResponseReader,
+): LogRecord {
+  const value = Buffer.alloc(RENEWAL_BYTES);
+  value.writeBigUInt64LE(base, RENEWAL_BASE_AT);
+  value.set(response.body(), RENEWAL_DIGEST_AT);
+  return { ...recordOfResponse(key, response), kind: 'renewal', value };
 }
 
 /** Encoded size of a record, including header and padding. */
@@ -145,7 +164,8 @@ export class RecordCursor {
     const keyLength = view.getUint16(at + 6, true);
     const valueLength = view.getUint32(at + 24, true);
     if (kind === undefined) return this.#fail('unknown record kind');
-    if (size > left || size !== recordBytes(keyLength, valueLength)) {
+    const isMisshapen = kind === 'renewal' && valueLength !== RENEWAL_BYTES;
+    if (size > left || size !== recordBytes(keyLength, valueLength) || isMisshapen) {
       return this.#fail('inconsistent record lengths');
     }
     this.kind = kind;
@@ -176,6 +196,14 @@ export class RecordCursor {
 
   versionLow(): number {
     return this.#view.getUint32(this.at + 8, true);
+  }
+
+  /** Overwrites the version and the expiry of the current record, also in its bytes. */
+  restamp(versionLow: number, versionHigh: number, expiryMs: number): void {
+    this.#view.setUint32(this.at + 8, versionLow, true);
+    this.#view.setUint32(this.at + 12, versionHigh, true);
+    this.#view.setBigUint64(this.at + 16, BigInt(expiryMs), true);
+    this.expiryMs = expiryMs;
   }
 
   /** Whether this put replaced another value of the same version, which may be in the log too. */

@@ -11,6 +11,8 @@ const MIN_BITS = 1 << 10;
 const MAX_BITS = 2 ** 30;
 const FNV_BASIS = 0x811c9dc5;
 const FNV_PRIME = 0x01000193;
+/** The factor for a second hash of a key. */
+export const SECOND_MULTIPLIER = 0x9e3779b1;
 
 /** Shared by the loader threads. Each constructs its own view over the buffer. */
 export class KeyFilter {

@@ -20,12 +20,13 @@ import type { DamageLocation } from '../format/damage.js';
 import type { FileScan } from '../format/fileScan.js';
 import { NO_LOCATION, TIER_MIN_VALUE_BYTES } from '../format/location.js';
 import type { ManifestFile } from '../format/manifest.js';
-import type { RecordCursor } from '../format/record.js';
+import { RENEWAL_MIN_BYTES, type RecordCursor } from '../format/record.js';
 import { scanFinishedFile } from '../format/verify.js';
 import { hashKey, KeyFilter } from './keyFilter.js';
 import { LoadProgress } from './loadProgress.js';
 import { PartSeries } from './partSeries.js';
 import { type LogPosition, PurgeIndex } from './purgeIndex.js';
+import { type Renewal, RenewalIndex } from './renewalIndex.js';
 import { Replayer } from './replayer.js';
 import { ResidentSet, type Residents } from './residentSet.js';
 
@@ -36,10 +37,19 @@ import { ResidentSet, type Residents } from './residentSet.js';
  * - `stubs`: load only the locations of large values.
  * - `keys`: load nothing; add the keys of puts and edits to the key filter.
  * - `purges`: load nothing; build the purge index.
+ * - `renewals`: load nothing; build the renewal index.
  * - `newest`: load nothing; find the newest record of each key of the resident set.
  * - `forget`: load nothing; drop tombstones, but those of replicated deletes only in the range.
  */
-export type LoadMode = 'values' | 'located' | 'stubs' | 'keys' | 'purges' | 'newest' | 'forget';
+export type LoadMode =
+  | 'values'
+  | 'located'
+  | 'stubs'
+  | 'keys'
+  | 'purges'
+  | 'renewals'
+  | 'newest'
+  | 'forget';
 
 /** The keys that a pass looks at: those of a mask of databases, in one of some slices by hash. */
 export interface Scope {
@@ -81,6 +91,8 @@ export interface LoadTask {
   readonly edited?: { readonly keys: SharedArrayBuffer; readonly step: EditedStep } | undefined;
   /** Buffer of a `PurgeIndex`. Purged records are skipped. */
   readonly purges: SharedArrayBuffer | undefined;
+  /** Buffer of a `RenewalIndex`. */
+  readonly renewals?: SharedArrayBuffer | undefined;
   /** The resident set, which gives the loaded values their ranks. */
   readonly residents?: Residents | undefined;
   /** Whether to load the keys that it has selected, regardless of age. */
@@ -137,6 +149,7 @@ class Loader {
   /** Whether this pass loads the edited keys. */
   readonly #loadsEdited: boolean;
   readonly #purges: PurgeIndex | undefined;
+  readonly #renewals: RenewalIndex | undefined;
   readonly #residents: ResidentSet | undefined;
   readonly #hasRanks: boolean;
   readonly #maxValueBytes: number;
@@ -164,6 +177,7 @@ class Loader {
     });
     this.#keys = task.keys && new KeyFilter(task.keys);
     this.#purges = task.purges && new PurgeIndex(task.purges);
+    this.#renewals = task.renewals && new RenewalIndex(task.renewals);
     this.#residents = task.residents && new ResidentSet(task.residents);
     this.#hasRanks = task.residents?.policy === store.arenas[0]?.headerWord('H_POLICY')[0];
     this.#maxValueBytes = store.geometry.maxValueBytes;
@@ -199,6 +213,7 @@ class Loader {
     const damage = scanFinishedFile(this.#deps.device, this.#task.folder, file, (scan, cursor) =>
       this.#loadBlock(scan, cursor),
     );
+    if (this.#renewals?.hasOverflowed) this.#progress.stop();
     if (this.#step === 'edits') this.#replayer.finishEdits();
     else this.#replayer.flush();
     for (const counter of ['applied', 'rejected'] as const) {
@@ -215,6 +230,7 @@ class Loader {
       if (cursor.kind === 'footer' || cursor.kind === 'positions') continue;
       records++;
       if (mode === 'purges') this.#indexPurge(scan, cursor);
+      else if (mode === 'renewals') this.#indexRenewal(scan, cursor);
       else if (this.#shouldLoad(scan, cursor)) this.#loadRecord(scan, cursor);
     }
     this.#progress.add(this.#task.thread, 'records', records);
@@ -227,12 +243,26 @@ class Loader {
     else if (cursor.isTie()) this.#purges?.addTie(scan.bytes, cursor);
   }
 
+  #indexRenewal(scan: FileScan, cursor: RecordCursor): void {
+    if (cursor.kind === 'renewal' && !this.#isPurged(scan, cursor))
+      this.#renewals?.add(scan.bytes, cursor);
+  }
+
+  #renewalOf(bytes: Uint8Array, cursor: RecordCursor): Renewal | undefined {
+    if (cursor.kind !== 'put' || cursor.valueLength < RENEWAL_MIN_BYTES) return undefined;
+    return this.#renewals?.find(bytes, cursor);
+  }
+
   #positionOf({ offset, recordsAt }: FileScan, { at }: RecordCursor): LogPosition {
     return { file: this.#file.order, at: offset + at - recordsAt };
   }
 
   #loadRecord({ bytes, offset }: FileScan, cursor: RecordCursor): void {
     const { mode, nowMs } = this.#task;
+    // The resident set selects a put by its own version.
+    const renewal = mode === 'newest' ? undefined : this.#renewalOf(bytes, cursor);
+    const hasTiedBase = renewal !== undefined && this.#purges?.isTied(bytes, cursor) === true;
+    if (renewal) cursor.restamp(renewal.versionLow, renewal.versionHigh, renewal.expiryMs);
     const { kind, expiryMs } = cursor;
     const isExpired = expiryMs !== 0 && expiryMs <= nowMs;
     const isDependent = kind === 'edit' || isPart(cursor.encoding);
@@ -253,7 +283,7 @@ class Loader {
     } else if (!this.#loadsEdited && (isExpired || isDependent)) {
       // An expired value must still shadow older versions of its key, and so must an unused edit.
       this.#replayer.shadow(cursor);
-    } else this.#loadValue(bytes, cursor, offset);
+    } else this.#loadValue(bytes, cursor, hasTiedBase ? undefined : offset, renewal);
   }
 
   #collectEdited(bytes: Uint8Array, { keyAt, valueAt }: RecordCursor): void {
@@ -263,11 +293,12 @@ class Loader {
       this.#progress.add(this.#task.thread, 'collected', 1);
   }
 
-  #loadValue(bytes: Uint8Array, cursor: RecordCursor, offset: number): void {
+  /** `offset` is that of the record's block, unless the disk tier must not use it. */
+  #loadValue(bytes: Uint8Array, cursor: RecordCursor, offset?: number, renewal?: Renewal): void {
     const { mode } = this.#task;
     const { valueLength } = cursor;
     const isTiered = mode !== 'values' && valueLength >= TIER_MIN_VALUE_BYTES;
-    const isTied = isTiered && this.#purges?.isTied(bytes, cursor);
+    const isTied = offset === undefined || (isTiered && this.#purges?.isTied(bytes, cursor));
     const block = isTied ? NO_LOCATION : { file: this.#file.number, offset };
     const location = isTiered ? block : undefined;
     const rank = this.#hasRanks ? this.#residents?.rankOf(bytes, cursor) : undefined;
@@ -277,22 +308,29 @@ class Loader {
         : valueLength <= this.#maxValueBytes;
     if (!fits) this.#replayer.rejected++;
     if (fits && cursor.kind === 'edit') this.#replayer.edit(bytes, cursor);
-    else if (fits && mode !== 'stubs') this.#replayer.put(bytes, cursor, location, rank);
-    else if (fits && isTiered && !isTied) this.#replayer.putStub(cursor, block);
+    else if (fits && mode !== 'stubs')
+      this.#replayer.put(bytes, cursor, { location, rank, renewal });
+    else if (fits && isTiered && !isTied) this.#replayer.putStub(cursor, block, renewal);
     // A value that is not loaded must still shadow older versions.
     else this.#replayer.shadow(cursor);
   }
 
   #shouldLoad(scan: FileScan, cursor: RecordCursor): boolean {
     const { kind } = cursor;
-    if (kind === 'clear' || kind === 'purge' || !this.#belongsToPass(scan.bytes, cursor))
-      return false;
+    if (kind === 'clear' || kind === 'purge' || kind === 'renewal') return false;
+    if (!this.#belongsToPass(scan.bytes, cursor)) return false;
     // Only the last part is a write of its key.
     if (kind === 'part') return this.#step === 'parts';
-    const purges = this.#purges;
-    return (
-      purges === undefined || !purges.isPurged(scan.bytes, cursor, this.#positionOf(scan, cursor))
-    );
+    return !this.#isPurged(scan, cursor);
+  }
+
+  #isPurged(scan: FileScan, cursor: RecordCursor): boolean {
+    return this.#purges?.isPurged(scan.bytes, cursor, this.#positionOf(scan, cursor)) ?? false;
+  }
+
+  #isCleared(database: number, high: number, low: number): boolean {
+    const cleared = this.#cleared[database] as { high: number; low: number };
+    return high < cleared.high || (high === cleared.high && low <= cleared.low);
   }
 
   /**
@@ -320,8 +358,12 @@ class Loader {
     const high = cursor.versionHigh();
     const low = cursor.versionLow();
     const database = databaseOf(bytes, cursor.keyAt, cursor.valueAt);
-    const cleared = this.#cleared[database] as { high: number; low: number };
-    if (high < cleared.high || (high === cleared.high && low <= cleared.low)) return false;
+    if (this.#isCleared(database, high, low)) {
+      // A renewal may be newer than a peer's clear that its put is not.
+      const renewal = this.#renewalOf(bytes, cursor);
+      if (!renewal || this.#isCleared(database, renewal.versionHigh, renewal.versionLow))
+        return false;
+    }
     if (((this.#task.databases ?? 0) >> database) & 1) return true;
     const timeMs = high * 2 ** 10 + (low >>> 22);
     if (timeMs >= this.#task.sinceMs && timeMs < this.#task.beforeMs) return true;

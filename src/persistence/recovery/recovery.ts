@@ -30,6 +30,8 @@
  * last edit. Any other edit only shadows the older versions of its key. A collection that was
  * logged in parts counts as edited, and has one more pass before that of the edits.
  *
+ * Renewals are collected before all that (`renewalIndex.ts`), and their keys need no other pass.
+ *
  * Version times may not separate records: after the clock was ahead, all versions share one
  * millisecond until it catches up. Recovery then selects the keys of the newest files instead.
  *
@@ -59,6 +61,7 @@ import type { EditedStep, LoadMode, LoadTask, Scope } from './load.js';
 import { LoadProgress } from './loadProgress.js';
 import type { OpenedFile, OpenedLog } from './open.js';
 import { PurgeIndex } from './purgeIndex.js';
+import { RenewalIndex } from './renewalIndex.js';
 import { ResidentSet, type Residents } from './residentSet.js';
 import { findCutoffMs, findRemovesCutoffMs, sumFooters, type Totals } from './totals.js';
 
@@ -101,6 +104,8 @@ const OVERFLOWS_BEFORE_SAMPLING = 3;
 /** The slices of durable databases multiply by this, until one's records take 1/n of memory. */
 const SLICE_FACTOR = 4;
 const MAX_SLICES = 64;
+/** Footers do not say how many puts were renewed, so their index grows by trial. */
+const RENEWED_PUTS = { first: 2 ** 20, factor: 8 };
 const MAX_ATTEMPTS = 12;
 const PROGRESS_MS = 1000;
 
@@ -155,17 +160,15 @@ const NOTHING_RESERVED = 1 << DATABASES;
 export async function recover(deps: RecoveryDeps): Promise<RecoveryResult> {
   const startMs = deps.clock.monotonicMs();
   const totals = sumFooters(deps.opened.files.map(({ footer }) => footer));
-  const purges = totals.purges > 0 ? PurgeIndex.create(totals.purges) : undefined;
   let tries = 0;
   let fill = INITIAL_FILL;
   let overflows = 0;
   let excluded = 0;
   let slices = 1;
-  let hasIndex = false;
+  let indexes: Indexes | undefined;
   while (tries < MAX_ATTEMPTS) {
-    const attempt = new Attempt(deps, totals, { fill, overflows }, purges);
-    if (purges !== undefined && !hasIndex) await attempt.indexPurges();
-    hasIndex = true;
+    const attempt = new Attempt(deps, totals, { fill, overflows }, indexes);
+    indexes ??= await attempt.buildIndexes();
     if (slices > 0 && !(await attempt.loadDurable(slices))) {
       slices = attempt.slicesAfter(slices);
       continue;
@@ -221,6 +224,12 @@ interface Limits {
   readonly overflows: number;
 }
 
+/** Built by the first attempt and reused by later ones. Each is absent if it would be empty. */
+interface Indexes {
+  purges?: PurgeIndex;
+  renewals?: RenewalIndex;
+}
+
 /** One recovery attempt. */
 class Attempt {
   readonly store: Store;
@@ -233,8 +242,7 @@ class Attempt {
   /** The keys that have been loaded together with their edits, if the log has any. */
   #editedKeys: KeyFilter | undefined;
   #hasAllEditedKeys = false;
-  /** Built by the first attempt and reused by later ones. */
-  readonly #purges: PurgeIndex | undefined;
+  readonly #indexes: Indexes;
   /** Frozen, because an entry that expired during recovery would let an older version in. */
   readonly #nowMs: number;
   /** The budget of the empty store. */
@@ -256,14 +264,14 @@ class Attempt {
   #knownMs = 0;
   readonly #counts = { bytes: 0, records: 0, applied: 0, rejected: 0 };
 
-  constructor(deps: RecoveryDeps, totals: Totals, limits: Limits, purges: PurgeIndex | undefined) {
+  constructor(deps: RecoveryDeps, totals: Totals, limits: Limits, indexes: Indexes = {}) {
     this.#deps = deps;
     this.#totals = totals;
     this.#fill = limits.fill;
     this.#overflows = limits.overflows;
     const share = Math.min(1, 0.5 ** (limits.overflows - OVERFLOWS_BEFORE_SAMPLING));
     this.#editedKeys = totals.edits > 0 ? KeyFilter.create(totals.edits, share) : undefined;
-    this.#purges = purges;
+    this.#indexes = indexes;
     this.#valueMode = deps.tier ? 'located' : 'values';
     this.store = deps.makeStore();
     this.store.enforceQuotas(false);
@@ -283,8 +291,18 @@ class Attempt {
       arena.headerWord('H_RECENCY_QUANTUM')[0] = residents?.recencyQuantum ?? 0;
   }
 
-  indexPurges(): Promise<void> {
-    return this.#load({ ...FULL_RANGE, mode: 'purges' });
+  /** The purges come first, because they apply to renewals. */
+  async buildIndexes(): Promise<Indexes> {
+    const { purges, renewals } = this.#totals;
+    const indexes = this.#indexes;
+    if (purges > 0) indexes.purges = PurgeIndex.create(purges);
+    await this.#load({ ...FULL_RANGE, mode: 'purges' });
+    for (let puts = RENEWED_PUTS.first; renewals > 0; puts *= RENEWED_PUTS.factor) {
+      indexes.renewals = RenewalIndex.create(Math.min(puts, renewals));
+      await this.#load({ ...FULL_RANGE, mode: 'renewals' });
+      if (!indexes.renewals.hasOverflowed) break;
+    }
+    return indexes;
   }
 
   /** Later passes skip these databases. Returns false if the store must be discarded. */
@@ -565,7 +583,9 @@ class Attempt {
     const nowMs = isDurable ? this.store.removableUntilMs(this.#nowMs) : this.#nowMs;
     const shared = { folder, files, store, clearVersions, residents, progress: progress.buffer };
     const edited = step && this.#editedKeys && { keys: this.#editedKeys.buffer, step };
-    const filter = { ...range, edited, keys: keys?.buffer, purges: this.#purges?.buffer };
+    const { purges, renewals } = this.#indexes;
+    const indexes = { purges: purges?.buffer, renewals: renewals?.buffer };
+    const filter = { ...range, ...indexes, edited, keys: keys?.buffer };
     try {
       const tasks = lanes.map((lane, thread) =>
         load({ ...shared, ...filter, scope: this.#scope, nowMs, lane, thread }),
@@ -594,6 +614,7 @@ class Attempt {
 function mayContain({ footer }: OpenedFile, range: PassFilter): boolean {
   const { sinceMs, beforeMs, mode, tombstones } = range;
   if (mode === 'purges') return footer.purges + footer.ties > 0;
+  if (mode === 'renewals') return footer.renewals > 0;
   if (tombstones && footer.removes > 0) return true;
   if (footer.writes === 0) return false;
   if (mode === 'forget') return true;

@@ -16,6 +16,8 @@ import { firstRequest } from '../../protocol/requestReader.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { FIRST_ERROR, NO_SPACE_STATUSES, STATUS, statusName } from '../../protocol/status.js';
 import {
+  FLAG_BASE,
+  FLAG_DIGEST,
   FLAG_EDIT_RECORD,
   FLAG_EXPIRY,
   FLAG_LOCATION,
@@ -39,6 +41,7 @@ import { DONE, readOutbox, type StoreLane, WAIT } from '../../store/lane.js';
 import type { BlockLocation } from '../format/location.js';
 import { EDIT_PREVIOUS_VERSION_AT, type LogRecord, type RecordCursor } from '../format/record.js';
 import { writeLocation } from '../tier/locationFrame.js';
+import type { Renewal } from './renewalIndex.js';
 
 /** A frame is executed when it reaches this size. */
 const FRAME_BYTES = 128 * 1024;
@@ -76,6 +79,16 @@ export interface ReplayerDeps {
   readonly pause: (ms: number) => void;
 }
 
+/** What recovery knows about a put besides its record. */
+interface PutDetails {
+  readonly location?: BlockLocation | undefined;
+  readonly rank?: number | undefined;
+  /** The record already has this renewal's version and expiry. */
+  readonly renewal?: Renewal | undefined;
+}
+
+const NO_DETAILS: PutDetails = {};
+
 /** An edit whose previous state the store did not have. */
 interface EarlyEdit {
   readonly version: bigint;
@@ -100,9 +113,9 @@ export class Replayer {
     this.#clockMs = deps.nowMs - (deps.keepsExpired ? 2 * EXPIRY_ROUNDING_MS : 0);
   }
 
-  /** Replays the cursor's current put, with its log location and its rank if they are given. */
-  put(bytes: Uint8Array, cursor: RecordCursor, location?: BlockLocation, rank?: number): void {
-    this.#addValue(bytes, cursor, rank === undefined ? 0 : FLAG_RANK, location, rank);
+  /** Replays the cursor's current put. */
+  put(bytes: Uint8Array, cursor: RecordCursor, details = NO_DETAILS): void {
+    this.#addValue(bytes, cursor, 0, details);
     this.#flushIfFull();
   }
 
@@ -137,11 +150,10 @@ export class Replayer {
     bytes: Uint8Array,
     cursor: RecordCursor,
     modifiers: number,
-    location?: BlockLocation,
-    rank?: number,
+    details = NO_DETAILS,
   ): void {
     const body = bytes.subarray(cursor.keyAt, cursor.valueAt + cursor.valueLength);
-    this.#beginRequest(cursor, modifiers, this.#expiryOf(cursor), body.length, location, rank);
+    this.#beginRequest(cursor, modifiers, this.#expiryOf(cursor), body.length, details);
     this.#frame.data(body);
   }
 
@@ -154,11 +166,11 @@ export class Replayer {
   }
 
   /** Replays the cursor's current put as a stub, leaving the value on disk. */
-  putStub(cursor: RecordCursor, location: BlockLocation): void {
+  putStub(cursor: RecordCursor, location: BlockLocation, renewal?: Renewal): void {
     const value = cursor.value();
     const prefix = value.subarray(0, FINGERPRINT_PREFIX_BYTES);
     const bodyBytes = cursor.keyLength + 4 + 8 + prefix.length;
-    this.#beginRequest(cursor, FLAG_NO_VALUE, cursor.expiryMs, bodyBytes, location);
+    this.#beginRequest(cursor, FLAG_NO_VALUE, cursor.expiryMs, bodyBytes, { location, renewal });
     this.#frame.data(cursor.key());
     this.#frame.u32(cursor.valueLength);
     const at = this.#frame.extend(8);
@@ -208,17 +220,23 @@ export class Replayer {
     modifiers: number,
     expiryMs: number,
     bodyBytes: number,
-    location?: BlockLocation,
-    rank?: number,
+    { location, rank, renewal } = NO_DETAILS,
   ): void {
     const frame = this.#frame;
     const at = frame.extend(REQUEST_HEADER_BYTES);
     frame.u32(cursor.versionLow());
     frame.u32(cursor.versionHigh());
+    if (renewal !== undefined) frame.bigU64(renewal.base);
     if (rank !== undefined) frame.u64(rank);
+    if (renewal !== undefined) frame.u64(renewal.digest);
     if (expiryMs !== 0) frame.u64(expiryMs);
     if (location !== undefined) writeLocation(frame, location);
-    const fields = FLAG_VERSION | (expiryMs ? FLAG_EXPIRY : 0) | (location ? FLAG_LOCATION : 0);
+    const fields =
+      FLAG_VERSION |
+      (renewal ? FLAG_BASE | FLAG_DIGEST : 0) |
+      (rank === undefined ? 0 : FLAG_RANK) |
+      (expiryMs ? FLAG_EXPIRY : 0) |
+      (location ? FLAG_LOCATION : 0);
     const size = frame.at - at + bodyBytes;
     writeRequestHeader(frame.view, at, size, at, OP_MERGE, fields | modifiers, cursor.keyLength);
     if ((modifiers & FLAG_TOMBSTONE) === 0) frame.bytes[at + REQUEST_ENCODING_AT] = cursor.encoding;

@@ -12,7 +12,7 @@ import { ALL_DATABASES, databaseOf, type Quota } from '../../base/databases.js';
 import { u16At, u32At } from '../../protocol/bytes.js';
 import type { DatabaseStats } from '../../store/stats.js';
 import type { RecordCursor } from '../format/record.js';
-import { hashKey } from './keyFilter.js';
+import { hashKey, SECOND_MULTIPLIER } from './keyFilter.js';
 
 export const SLOT_BYTES = 16;
 const WORDS = SLOT_BYTES / 4;
@@ -24,7 +24,6 @@ const SELECTED = 1 << 16;
 /** The hashes have no secret key, so this bounds the work that colliding keys can cause. */
 const MAX_PROBES = 512;
 const VERSIONS_PER_MS = 2 ** 22;
-const SECOND_MULTIPLIER = 0x9e3779b1;
 /** After each key of a scan's page: its rank u64, and its bytes u32. */
 const PAGE_FIELD_BYTES = 12;
 

@@ -59,6 +59,7 @@ export function sumFooters(footers: readonly Footer[]) {
     writes: sumOf(footers, ({ writes }) => writes),
     removes: sumOf(footers, ({ removes }) => removes),
     edits: sumOf(footers, ({ edits, parts }) => Math.max(edits, parts)),
+    renewals: sumOf(footers, ({ renewals }) => renewals),
     /** The entries of the purge index. */
     purges: sumOf(footers, ({ purges, ties }) => purges + ties),
     maxVersion: footers.map(({ maxVersion }) => maxVersion).reduce(higherVersion, 0n),

@@ -283,6 +283,16 @@ export const DEATH_SCENARIOS: readonly Scenario[] = deaths([
     check: checkFeedsMatch,
   },
   {
+    name: 'death in a renewal',
+    arena: { ...SMALL, feedBytes: 4096 },
+    setup: (fixture) => {
+      setWithFeed(fixture);
+      preset(set('k', taggedValue('old', 300)))(fixture);
+    },
+    actors: [sends(touch('k', 5000)), survives([touch('k', 6000)], [get('k')])],
+    check: checkFeedsMatch,
+  },
+  {
     name: 'death in a published clear over stale feed bytes',
     arena: { ...SMALL, feedBytes: 4096 },
     setup: setWithStaleFeed,

@@ -162,7 +162,7 @@ function responseTo(read: PendingRead, value: Uint8Array, nowMs: number): Messag
   response.setUint32(0, bytes.length, true);
   response.setUint32(4, view.getUint32(4, true), true);
   response.setUint32(8, (flags << 8) | (read.kind << 16) | (OP.GET << 24), true);
-  if (meta) response.setBigUint64(12, read.version, true);
+  if (meta) response.setBigUint64(12, read.itemVersion, true);
   if (timed) response.setBigUint64(20, BigInt(read.expiryMs - nowMs), true);
   bytes.set(value, 12 + fields);
   return { connection: read.connection, closeCode: 0, bytes };

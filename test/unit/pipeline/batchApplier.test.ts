@@ -109,6 +109,32 @@ test('a batch is refused whole unless the draft that it commits has arrived', as
   expect(apply(removal, ...parts.slice(2))).toEqual([STATUS.OK, 'new']);
 });
 
+test('a batch is refused whole unless the values that it renews are there', async () => {
+  const { node, results, apply, drain } = await open();
+  const put = {
+    key: 'session',
+    value: new Uint8Array(1000),
+    version: firstVersionAt(node.timers.nowMs()),
+  };
+  const source = new Rig({ feedBytes: MIB, maxValueBytes: 1024 });
+  source.store.publish(true);
+  source.call({ op: OP.MERGE, ...put });
+  source.call({ op: OP.TOUCH, key: put.key });
+  const feed = source.arena.openFeed(0);
+  while (feed.next() && feed.kind !== 'edit');
+  const renewal = { key: put.key, flags: FLAG.EDIT_RECORD, value: feed.value().slice() };
+  apply([...values(1, 1), renewal]);
+  drain();
+  expect([results.pop(), node.other.scan()]).toEqual([[STATUS.BEHIND], []]);
+  apply([put, renewal]);
+  apply([renewal]);
+  drain();
+  expect(results).toEqual([
+    [0, 0, 0],
+    [0, 0],
+  ]);
+});
+
 test('other requests are served while a batch builds a very large tree', async () => {
   const { node, results, apply, drain } = await open();
   const list = { key: 'list', encoding: TYPE_LIST };

@@ -90,7 +90,7 @@ describe('the specification matches the wire constants', () => {
         command.category === 'read' ? 'KEEP_TTL' : 'WITH_EXPIRY',
         command.category === 'read' ? 'TOMBSTONE' : 'INSPECT',
         command.name === 'merge' ? 'RETURN_OLD' : 'EDIT_RECORD',
-        ...['RANK', 'WITH_RANK'],
+        ...['RANK', 'WITH_RANK', 'BASE', 'DIGEST'],
         ...(command.name === 'get'
           ? ['LIMIT', 'DELTA', 'INITIAL']
           : ['USAGE', 'OFFER', 'FINGERPRINT']),

@@ -286,6 +286,11 @@ export const FILE_FORMATS: readonly Format[] = [
         encoding: TYPE_SET,
         value: editValue(VERSION - 1n, 9n, [1, 1, 0x6d]),
       },
+      renewal: {
+        ...PUT,
+        kind: 'renewal',
+        value: Buffer.from('0700000000000000' + '0100000000000066' + 'efcdab89', 'hex'),
+      },
     }),
   },
   {
