@@ -29,7 +29,13 @@ import { type Request, requestFrame } from '../../src/protocol/request.js';
 import { ResponseReader } from '../../src/protocol/responseReader.js';
 import type { SessionToken } from '../../src/protocol/sessionToken.js';
 import { STATUS } from '../../src/protocol/status.js';
-import { FLAG_PEEK, FLAG_WITH_META, OP_GET, PART_HEADER_BYTES } from '../../src/protocol/wire.js';
+import {
+  FLAG_PEEK,
+  FLAG_WITH_EXPIRY,
+  FLAG_WITH_META,
+  OP_GET,
+  PART_HEADER_BYTES,
+} from '../../src/protocol/wire.js';
 import { RedisCallRunner } from '../../src/redis/calls/callRunner.js';
 import { CLIENT, PEER, type Principal } from '../../src/security/principal.js';
 import { buildPipeline } from '../../src/server/stages.js';
@@ -93,6 +99,8 @@ export interface KeyState {
   readonly version: bigint;
   /** Decoded as Latin-1. */
   readonly value: string;
+  /** Unix milliseconds; absent if the key does not expire. */
+  readonly expiryMs?: number;
 }
 
 /** Reads the state of a key without side effects, on a lane that no pipeline uses. */
@@ -103,7 +111,7 @@ export function peekKey(
   key: string,
   database = 0,
 ): KeyState {
-  const flags = FLAG_PEEK | FLAG_WITH_META;
+  const flags = FLAG_PEEK | FLAG_WITH_META | FLAG_WITH_EXPIRY;
   const permissions = store.constant('PERMISSIONS_ALL');
   const reader = new ResponseReader();
   const read = (frame: Uint8Array): Uint8Array => {
@@ -116,6 +124,7 @@ export function peekKey(
   };
   let value = read(requestFrame({ id: 0, opcode: OP_GET, flags, key, database }));
   const version = reader.version() ?? 0n;
+  const expiryMs = reader.expiryMs();
   if (reader.status === STATUS.TOO_LARGE) {
     const parts: Uint8Array[] = [];
     const stored = storedKey(database, Buffer.from(key));
@@ -123,7 +132,8 @@ export function peekKey(
     while (nextPartCursor(reader) !== 0n);
     value = joinPacked(parts.slice(0, -1).map((part) => part.subarray(PART_HEADER_BYTES)));
   }
-  return { status: reader.status, version, value: Buffer.from(value).toString('latin1') };
+  const state = { status: reader.status, version, value: Buffer.from(value).toString('latin1') };
+  return expiryMs === 0 ? state : { ...state, expiryMs };
 }
 
 function sweep(lane: StoreLane, nowMs: number): void {

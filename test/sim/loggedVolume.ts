@@ -5,6 +5,7 @@
  */
 import { ignore } from '../../src/base/ignore.js';
 import type { Config } from '../../src/config/config.js';
+import { Compactor } from '../../src/persistence/compaction/compactor.js';
 import { parseFileNumber } from '../../src/persistence/disk/fileNames.js';
 import { loadFiles } from '../../src/persistence/recovery/load.js';
 import { type OpenedLog, openLockedFolder } from '../../src/persistence/recovery/open.js';
@@ -18,6 +19,8 @@ import { WalWriter } from '../../src/persistence/wal/writeAheadLog.js';
 import type { LogLink } from '../../src/pipeline/executor.js';
 import { Store } from '../../src/store/store.js';
 import { MemoryDevice } from '../faults/crash/memoryDevice.js';
+import { inlineJobs, inlineWalControl } from '../unit/persistence/support/inlineCompactor.js';
+import { SILENT_LOG } from './dataNode.js';
 import { Volume } from './fullNode.js';
 import type { Host } from './host.js';
 
@@ -126,6 +129,28 @@ export class LoggedVolume extends Volume {
       if (this.#writer.hasUnpublishedWrites) this.#wake();
       for (const waiter of this.#waiters.splice(0)) timers.soon(waiter);
     });
+  }
+
+  /** Compacts the oldest files. Returns false if the log cannot rotate now. */
+  compact(): Promise<boolean> {
+    const { clock, timers, random } = this.#host;
+    const { device } = this.#machine;
+    const { store } = this;
+    return new Compactor({
+      clock,
+      timers,
+      random,
+      device,
+      store,
+      folder: DATA_DIR,
+      fileBytes: FILE_BYTES,
+      walState: this.log.walState,
+      lane: store.lanes - 1,
+      staleUpTo: 0,
+      jobs: inlineJobs(device, clock),
+      log: inlineWalControl(this.#writer),
+      logger: SILENT_LOG,
+    }).compact();
   }
 
   #copyMachine(): Machine {

@@ -19,6 +19,7 @@ const FOUND_EARLY = [
   'migration-committed-early',
   'acknowledged-early',
   'acknowledged-on-behind',
+  'renewal-not-compacted',
   'dot-by-node-name',
   'lower-epoch-accepted',
   'stale-reads',

@@ -43,6 +43,20 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
     scenario: 'crash',
     from: 5,
   },
+  'renewal-not-compacted': {
+    file: 'src/persistence/compaction/compact.js',
+    find: ', encodeRecord(renewalOfResponse(key, version, response))',
+    replace: '',
+    description: 'compaction keeps a renewed value with the expiry of its put',
+    scenario: 'renewals',
+  },
+  'renewal-of-any-put': {
+    file: 'src/persistence/recovery/renewalIndex.js',
+    find: 'name[BASE - HASHES] = baseLow;',
+    replace: 'baseLow = baseHigh = 0;',
+    description: 'recovery renews every value that a key has had',
+    scenario: 'renewals',
+  },
   'no-read-notices': {
     file: 'src/cluster/repair/readNotifier.js',
     find: 'peer.unansweredBytes > MAX_UNANSWERED_BYTES',

@@ -188,6 +188,11 @@ export class SimulatedQueueCluster implements QueueCluster {
     this.#volumes.get(id)?.salvageWithout(texts);
   }
 
+  /** Compacts the oldest files of a running node's log. Returns false if it cannot now. */
+  compact(id: string): Promise<boolean> {
+    return (this.#volumes.get(id) as LoggedVolume).compact();
+  }
+
   /** The next process of a stopped node starts with an empty data log. */
   loseLog(id: string): void {
     this.#volumes.delete(id);

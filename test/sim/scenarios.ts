@@ -14,6 +14,7 @@ import { runQueue } from './queueScenario.js';
 import { runRaft } from './raftScenario.js';
 import { runRebalance } from './rebalanceScenario.js';
 import { runRelay } from './relayScenario.js';
+import { runRenewals } from './renewalsScenario.js';
 import { runReplication } from './replicationScenario.js';
 import type { Report } from './report.js';
 import { runSiblings } from './siblingsScenario.js';
@@ -31,6 +32,7 @@ const SCENARIOS: Readonly<Record<string, Scenario>> = {
   rebalance: runRebalance,
   replication: runReplication,
   edits: runEdits,
+  renewals: runRenewals,
   failover: runFailover,
   stale: runStale,
   siblings: runSiblings,

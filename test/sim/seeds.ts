@@ -13,6 +13,7 @@ const SEEDS: Readonly<Record<string, number>> = {
   rebalance: byTier({ ci: 1, nightly: 60 }),
   replication: byTier({ ci: 2, nightly: 40 }),
   edits: byTier({ ci: 3, nightly: 30 }),
+  renewals: byTier({ ci: 2, nightly: 100 }),
   raft: byTier({ ci: 4, nightly: 300 }),
   strong: byTier({ ci: 2, nightly: 200 }),
   operator: byTier({ ci: 12, nightly: 200 }),
