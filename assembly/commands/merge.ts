@@ -11,7 +11,8 @@ import { databaseOf } from "../base/database";
 import { tierMinBytes } from "../base/layout";
 import {
   FLAG_BASE, FLAG_CURSOR, FLAG_DIGEST, FLAG_EDIT_RECORD, FLAG_LOCATION, FLAG_NO_VALUE, FLAG_RANK,
-  FLAG_TOMBSTONE, FLAG_VERSION, STATUS_BAD_REQUEST, STATUS_EXISTS, STATUS_OK, STATUS_VERSION_MISMATCH,
+  FLAG_TOMBSTONE, FLAG_VERSION, STATUS_BAD_REQUEST, STATUS_EXISTS, STATUS_OK,
+  STATUS_VERSION_MISMATCH,
 } from "../base/wire";
 import { isBeyondHorizon } from "../memory/expiryHorizon";
 import {

@@ -107,9 +107,13 @@ export function lookUpForBlindWrite(hash: u64, keyAt: u32, keyLength: u32): void
   current = 0;
 }
 
-/** After `lookUp`: lets a value that has expired, and is still in the table, count as current. */
+/**
+ * After `lookUp`: lets a value that has expired, and is still in the table, count as current. A
+ * tree does not, because compaction may have dropped its records.
+ */
 export function reviveExpired(): void {
-  if (present != 0 && !isTombstone(present) && !isCleared(present)) current = present;
+  if (present == 0 || isTombstone(present) || isCleared(present) || isTree(present)) return;
+  current = present;
 }
 
 /** Returns STATUS_OK if such an item can ever fit the arena and its feed. */

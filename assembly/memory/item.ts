@@ -261,7 +261,7 @@ export function decideItem(item: u32, state: u32): bool {
   return (u32(previous) & STATE_MASK) == STATE_PENDING;
 }
 
-/** Writes the header of an item, which is renewed unless `base` is 0. The caller writes the rest. */
+/** Writes an item header, a renewed one unless `base` is 0. The caller writes the key and value. */
 @inline
 export function writeItemHeader(
   item: u32, version: u64, lifetime: u32, flags: u32, keyLength: u32, inlineLength: u32, kind: u32,

@@ -65,6 +65,8 @@ export const FLAG = {
   DELTA: 1 << 2,
   INITIAL: 1 << 3,
   RANK: 1 << 3,
+  BASE: 1 << 2,
+  DIGEST: 1 << 5,
   CURSOR: 1 << 4,
   LIMIT: 1 << 5,
   USAGE: 1 << 5,
