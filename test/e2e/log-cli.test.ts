@@ -18,8 +18,10 @@ describe('orlop log', () => {
   it('lists the files of a log without printing keys or values', async () => {
     const { code, stdout } = await orlop(['log', 'inspect', folder]);
     expect(code).toBe(0);
-    expect(stdout).toMatch(/^0000000001\.orlop +feed +1040 +3 +4 +0 +0 +0 .* intact$/m);
-    expect(stdout).toMatch(/^0000000002\.orlop +feed +20576 +3 +4 +1 +1 +1 .* intact, no footer$/m);
+    expect(stdout).toMatch(/^0000000001\.orlop +feed +1048 +3 +4 +0 +0 +0 +0 .* intact$/m);
+    expect(stdout).toMatch(
+      /^0000000002\.orlop +feed +20576 +3 +4 +1 +0 +1 +1 .* intact, no footer$/m,
+    );
     expect(stdout).not.toMatch(/key|value/);
   });
 

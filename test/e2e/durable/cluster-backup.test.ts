@@ -90,6 +90,9 @@ it('writes the newest value of every key once, and restores into an empty cluste
   await withClient(cluster.at(1), async (client) => {
     await client.del('key-0', { level: 'quorum' });
     await client.set(binaryKey, { a: [1n] }, { level: 'quorum', expiresAt });
+    expected.set('key-1', 'renewed'.padEnd(500));
+    await client.set('key-1', expected.get('key-1'), { level: 'quorum', ttl: '1m' });
+    await client.touch('key-1', new Date(expiresAt), { level: 'quorum' });
     await client.incr('counter', 41, { level: 'quorum' });
   });
   expected.delete('key-0');
@@ -101,7 +104,7 @@ it('writes the newest value of every key once, and restores into an empty cluste
   // The lagging node itself can back up the cluster.
   await download(await post(cluster.at(0), '/cache/backup'));
   expectBackup(expected);
-  expect(expiriesInBackup()).toEqual([expiresAt]);
+  expect(expiriesInBackup()).toEqual([expiresAt, expiresAt]);
 
   await cluster.stop();
   const empty = await startCluster([...NO_FAULTS, '--replicas', '2']);
