@@ -306,18 +306,18 @@ export class Dispatcher {
     if (request.followsRemoteWrite) request.versionCheck = 'due';
     request.followsRemoteWrite = false;
     if (request.versionCheck === 'failed') return this.#onTooFewOwners(request);
-    this.#allowForBusyMaster(request, nowMs);
+    this.#allowForLongCall(request, nowMs);
     if (nowMs >= request.deadlineMs) return this.#reject(request, STATUS.TIMEOUT);
     return this.#dispatch(request);
   }
 
   /** A Redis command waits for a long call, as it would in Redis, and then has half of its time. */
-  #allowForBusyMaster(request: KeyRequest, nowMs: number): void {
+  #allowForLongCall(request: KeyRequest, nowMs: number): void {
     const { view, progress } = this.#deps;
     const untilMs = nowMs + request.timeoutMs / 2;
     if (!request.session.routesToMaster || untilMs <= request.deadlineMs) return;
-    const master = view.masterOf(request.key);
-    if (master !== undefined && progress.isBusy(master.id, view.self)) request.deadlineMs = untilMs;
+    const nodes = [view.self, view.masterOf(request.key)?.id ?? view.self];
+    if (nodes.some((id) => progress.isBusy(id, view.self))) request.deadlineMs = untilMs;
   }
 
   /** Consecutive requests of a session are submitted as one frame again. */
@@ -512,7 +512,7 @@ export class Dispatcher {
   #awaitHandover(request: KeyRequest): 'taken' {
     if (request.session.isPeer) return this.#reject(request, STATUS.NOT_MASTER);
     const nowMs = this.#deps.clock.monotonicMs();
-    this.#allowForBusyMaster(request, nowMs);
+    this.#allowForLongCall(request, nowMs);
     const leftMs = request.deadlineMs - nowMs;
     const ageMs = request.timeoutMs - leftMs;
     const delayMs = retryDelayMs(ageMs);

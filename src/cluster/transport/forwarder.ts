@@ -59,7 +59,7 @@ export interface PendingRequest {
   slowAtMs?: number | undefined;
   /** The peer holds it until something happens, so it says nothing of the link. */
   readonly isLongPoll?: boolean;
-  /** Its client has set no deadline, so it does not expire while the peer is busy. */
+  /** Its client has set no deadline, so it does not expire while either node is busy. */
   readonly waitsForBusyPeer?: boolean;
   /**
    * Called once, asynchronously. It may modify the bytes of the response. Without a response,
@@ -340,6 +340,11 @@ export class Forwarder {
     return this.#deps.isBusy?.(member.id) === true;
   }
 
+  /** A long call on this thread delays the reading of a response, as one on the peer its writing. */
+  #isEitherBusy(peer: PeerConnection): boolean {
+    return this.#isBusy(peer) || this.#deps.isBusy?.(this.#deps.self()) === true;
+  }
+
   #setState(peer: PeerConnection, state: PeerConnection['state']): void {
     if (state === peer.state) return;
     peer.state = state;
@@ -413,11 +418,11 @@ export class Forwarder {
       for (const request of inOrder(due)) {
         request.slowAtMs = undefined;
         if (nowMs < request.deadlineMs) request.onSlow?.();
-        else if (!request.waitsForBusyPeer || !this.#isBusy(peer))
+        else if (!request.waitsForBusyPeer || !this.#isEitherBusy(peer))
           pending.take(request.id)?.callback(undefined);
       }
     }
-    for (const peer of this.#peers.values()) failBatches(peer, nowMs, this.#isBusy(peer));
+    for (const peer of this.#peers.values()) failBatches(peer, nowMs, this.#isEitherBusy(peer));
     if (!this.idle) return;
     this.#timer?.cancel();
     this.#timer = undefined;
@@ -507,9 +512,9 @@ function acceptInBatch(peer: PeerConnection, response: ResponseReader): void {
 }
 
 /** Fails the batches whose deadline is at or before `nowMs`. */
-function failBatches(peer: PeerConnection, nowMs: number, isPeerBusy = false): void {
+function failBatches(peer: PeerConnection, nowMs: number, isBusy = false): void {
   const isDue = ({ batch }: PendingBatch): boolean =>
-    nowMs >= batch.deadlineMs && !(isPeerBusy && batch.waitsForBusyPeer);
+    nowMs >= batch.deadlineMs && !(isBusy && batch.waitsForBusyPeer);
   const due = peer.batches.filter(isDue);
   peer.batches = peer.batches.filter((pending) => !isDue(pending));
   for (const { batch } of due) batch.done(false);

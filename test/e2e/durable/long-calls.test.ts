@@ -10,6 +10,8 @@ import { TestCluster } from '../support/testCluster.js';
 /** The deletes of their absent keys would exceed a feed. */
 const JOBS = 40_000;
 const FIELDS = 60_000;
+/** One connection for each thread. */
+const NODES = [0, 0, 1, 1, 2, 2];
 const ADD_JOBS = `for id = ARGV[1], ARGV[1] + 999 do
   redis.call('hset', 'job:' .. id, 'name', 'welcome') redis.call('zadd', KEYS[1], id, id)
 end`;
@@ -29,10 +31,10 @@ const cluster = TestCluster.shared((name) => [
   ...['--unsharded-databases', '2', '--quota', '2=48mb:noeviction'],
 ]);
 
-async function through(n: number): Promise<RespClient> {
+async function through(n: number, database = 2): Promise<RespClient> {
   const client = await RespClient.connect(cluster.at(n).respPort);
   onTestFinished(() => client.close());
-  await client.call('SELECT', 2);
+  await client.call('SELECT', database);
   return client;
 }
 
@@ -42,10 +44,14 @@ async function throughReplica(): Promise<RespClient> {
   return through('abc'.indexOf(partitioning.unsharded_databases?.[0]?.owners[1] ?? ''));
 }
 
-/** Runs `task` while two clients of each node count. None may fail, and no role may move. */
+/**
+ * Runs `task` while clients of each node count, also in the cache, whose keys the busy node has to
+ * forward. None may fail, and no role may move.
+ */
 async function besideOthers<T>(task: () => Promise<T>): Promise<T> {
   const versionOf = async () => (await fetchNodes(cluster.at(0))).topology?.version;
-  const clients = await Promise.all([0, 0, 1, 1, 2, 2].map(through));
+  const clients = await Promise.all(NODES.map((n) => through(n)));
+  const cacheClients = await Promise.all(NODES.map((n) => through(n, 0)));
   await expect.poll(() => clients[0]?.call('SET', 'count', 0)).toBe('OK');
   const version = await versionOf();
   const counts: unknown[] = [];
@@ -53,11 +59,16 @@ async function besideOthers<T>(task: () => Promise<T>): Promise<T> {
   const counting = clients.map(async (client) => {
     while (!isDone) counts.push(await client.call('INCR', 'count'));
   });
+  const cached: unknown[] = [];
+  const increments = [...'abcdefgh'].map((key) => ['INCR', `cached:${key}`]);
+  const caching = cacheClients.map(async (client) => {
+    while (!isDone) cached.push(...(await client.pipeline(increments)).map(plainValue));
+  });
   const running = task().finally(() => {
     isDone = true;
   });
-  const [result] = await Promise.all([running, ...counting]);
-  expect(counts.filter((count) => typeof count !== 'number')).toEqual([]);
+  const [result] = await Promise.all([running, ...counting, ...caching]);
+  expect([...counts, ...cached].filter((count) => typeof count !== 'number')).toEqual([]);
   expect(await clients[0]?.call('GET', 'count')).toBe(`${counts.length}`);
   expect(await versionOf()).toBe(version);
   for (const { output } of cluster.servers) expect(output()).not.toMatch(/stuck|cannot reach/);
