@@ -19,6 +19,7 @@ import { TYPE_EXPIRING_HASH } from "../base/wire";
 import { chargeBudget } from "../base/workBudget";
 import { sealFull, undoAllocation } from "../memory/allocator";
 import { pin, unpin } from "../memory/epoch";
+import { holdsGate } from "../memory/exclusiveSection";
 import { hashOfItem } from "../memory/hash";
 import {
   ITEM_MERGED, ITEM_TOMBSTONE, itemExpiryMs, itemFlags, itemKind, itemVersion,
@@ -202,7 +203,8 @@ export function beginQuotaSweep(database: u32): bool {
     quotaTokens = u32(min<u64>(added + quotaTokens, capacity));
     quotaRefilledMs = nowMs;
   }
-  sliceBlocksLeft = QUOTA_SLICE_MS * quotaBlocksPerMs;
+  // A long call would start again after each slice, and earn the tokens for the next meanwhile.
+  sliceBlocksLeft = holdsGate() ? blocks : QUOTA_SLICE_MS * quotaBlocksPerMs;
   return clearedBlocksLeft != 0 || (quotaTokens != 0 && canExpiryMakeRoom(database));
 }
 

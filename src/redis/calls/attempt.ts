@@ -462,6 +462,8 @@ export class Attempt implements ScriptHost, TransactionHost {
       case OUTCOME.BUILDING:
         return 'building';
       case OUTCOME.WAIT:
+        // Other threads' locks and sections could otherwise interrupt a long call each time.
+        call.isExclusive ||= this.hasTimeLimit && this.#budget.used >= MAX_CONFLICTS * PINNED_WORK;
         return 'stalled';
       case OUTCOME.ON_DISK:
         return 'disk';

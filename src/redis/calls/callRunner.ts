@@ -292,8 +292,9 @@ export class RedisCallRunner implements CallRunner {
   #stall(queue: RunnerQueue, prepared: PreparedCall): number | undefined {
     const { clock, timers, log, isNodeBusy } = this.#deps;
     const nowMs = clock.monotonicMs();
-    // The time for which a long call holds it up does not count.
-    if (this.#followsLongCall || isNodeBusy?.()) prepared.stalledSinceMs = nowMs - EAGER_MS;
+    // The time for which another long call holds it up does not count.
+    if (this.#followsLongCall || isNodeBusy?.())
+      prepared.stalledSinceMs = nowMs - EAGER_MS - prepared.stalledAttemptsMs;
     prepared.stalledSinceMs ??= nowMs;
     const stalledMs = nowMs - prepared.stalledSinceMs;
     if (stalledMs > BUSY_AFTER_MS) return STATUS.BUSY;
@@ -325,7 +326,9 @@ export class RedisCallRunner implements CallRunner {
     }
     if (entry !== 'entered') return 'stalled';
     try {
-      return this.#try(queue, prepared);
+      const result = this.#try(queue, prepared);
+      if (result === 'stalled') prepared.stalledAttemptsMs += clock.monotonicMs() - startMs;
+      return result;
     } finally {
       this.#section.leave();
       this.#pauseAfter(clock.monotonicMs() - startMs);

@@ -128,6 +128,8 @@ export class PreparedCall extends Call {
   /** On the monotonic clock: since when it has waited, and for another thread's section. */
   stalledSinceMs: number | undefined;
   takenSinceMs: number | undefined;
+  /** The duration of its attempts in the exclusive section that have ended in a wait. */
+  stalledAttemptsMs = 0;
   /** The status of a call that is refused, or for which something that it waited for has failed. */
   failure: number | undefined;
   readonly #nameAt: number;

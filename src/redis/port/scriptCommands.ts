@@ -88,6 +88,6 @@ export const SCRIPT_COMMANDS: readonly ServerCommand[] = [
   row('script|load', 3, 'Adds a script to the cache of every node.', load),
   row('script|exists', -3, "Tells which scripts are in the node's cache.", exists),
   row('script|flush', -2, 'Empties the script cache of every node.', flush, ADMIN),
-  row('script|kill', 2, 'Always NOTBUSY: the budget of work ends a script first.', kill, ADMIN),
+  row('script|kill', 2, 'Always NOTBUSY: a script ends at its limit of time or work.', kill, ADMIN),
   row('script|help', 2, 'Lists the subcommands.', () => HELP),
 ];
