@@ -86,7 +86,7 @@ export class KeyRequest implements OrderedRequest<KeyRequest> {
   readonly keyEnd: number;
   readonly keyHash: number;
   readonly timeoutMs: number;
-  /** On the monotonic clock. That of a Redis command moves while this node or its master is busy. */
+  /** On the monotonic clock. That of a Redis command moves during a long call. */
   deadlineMs: number;
 
   /** See `RoutedRequest`. */

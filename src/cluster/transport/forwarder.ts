@@ -340,7 +340,7 @@ export class Forwarder {
     return this.#deps.isBusy?.(member.id) === true;
   }
 
-  /** A long call on this thread delays the reading of a response, as one on the peer its writing. */
+  /** A long call keeps the peer from sending a response, or this thread from reading it. */
   #isEitherBusy(peer: PeerConnection): boolean {
     return this.#isBusy(peer) || this.#deps.isBusy?.(this.#deps.self()) === true;
   }
