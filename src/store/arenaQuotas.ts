@@ -135,9 +135,14 @@ export class ArenaQuotas {
       const horizonAt = this.#core.constant('H_DELETES_HORIZON');
       Atomics.store(new BigUint64Array(this.#words.buffer, horizonAt, 1), 0, 0n);
     }
-    Atomics.and(this.#words, this.#indexOf('H_ALWAYS_DURABLE'), maskOfModes(quotas, 'noeviction'));
+    this.limitAlwaysDurable(maskOfModes(quotas, 'noeviction'));
     this.#publish(quotas, true);
     for (const { database } of removed) Atomics.store(this.#words, bytesAt + database, 0);
+  }
+
+  /** From now on, the databases outside the mask may lack keys that the log or a peer has. */
+  limitAlwaysDurable(databases: number): void {
+    Atomics.and(this.#words, this.#indexOf('H_ALWAYS_DURABLE'), databases);
   }
 
   /** Usage is counted in any case. */

@@ -179,7 +179,10 @@ export async function recover(deps: RecoveryDeps): Promise<RecoveryResult> {
     if (!isLoaded) continue;
     attempt.store.enforceQuotas(true);
     attempt.restoreVersions();
-    return { ...attempt.result(), tookMs: deps.clock.monotonicMs() - startMs };
+    const result = attempt.result();
+    // The log has keys that were not loaded, so their deletes must not be skipped.
+    for (const { quotas } of result.store.arenas) quotas.limitAlwaysDurable(result.hasAllOf);
+    return { ...result, tookMs: deps.clock.monotonicMs() - startMs };
   }
   throw new Error('recovery failed: every attempt to load the log caused evictions');
 }

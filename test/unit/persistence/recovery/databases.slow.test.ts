@@ -59,6 +59,22 @@ test.each([0, 3])(
   },
 );
 
+test.each([
+  [10, 1],
+  [600, 0],
+])('of %i durable keys, DEL may skip absent ones only if all were loaded', async (keys, mask) => {
+  const log = new LogRig({ fsync: 'never', fileBytes: MIB });
+  for (let n = 0; n < keys; n++) {
+    log.rig.nowMs += 100;
+    log.rig.set(`${n}`, new Uint8Array(20_000));
+    log.writer.commit();
+  }
+  const quotas: Quota[] = [{ database: 0, bytes: MIB, mode: 'noeviction' }];
+  const options = { folder: log.folder, memoryBytes: 8 * MIB, nowMs: log.rig.nowMs, quotas };
+  const { rig } = await recoverRig(options);
+  expect(rig.store.arenas[0]?.headerWord('H_ALWAYS_DURABLE')[0]).toBe(mask);
+});
+
 test.each(['deleted', 'expired', 'deleted with peers'])(
   'a durable database is recovered whole after more jobs were %s than memory holds',
   async (end) => {
