@@ -16,10 +16,10 @@ export function* fragmentsOf(frame: Uint8Array): Generator<Uint8Array> {
   }
 }
 
-/** Adds a copy of a fragment to the `earlier` ones. After the last, it returns the whole frame. */
-export function reassemble(earlier: Uint8Array[], fragment: Uint8Array): Uint8Array | undefined {
-  earlier.push(Buffer.from(fragment.subarray(REQUEST_HEADER_BYTES)));
-  if (u32At(fragment, ID_AT) !== 0) return undefined;
-  const { buffer, byteOffset, length } = Buffer.concat(earlier.splice(0));
+export const isLastFragment = (fragment: Uint8Array): boolean => u32At(fragment, ID_AT) === 0;
+
+export function reassemble(fragments: readonly Uint8Array[]): Uint8Array {
+  const pieces = fragments.map((fragment) => fragment.subarray(REQUEST_HEADER_BYTES));
+  const { buffer, byteOffset, length } = Buffer.concat(pieces);
   return new Uint8Array(buffer, byteOffset, length);
 }

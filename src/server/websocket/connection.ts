@@ -20,7 +20,7 @@ import type { Pipeline } from '../../pipeline/pipeline.js';
 import { describeConnection, Session } from '../../pipeline/session.js';
 import { COUNTER, increment, type ThreadCounters } from '../../pipeline/sharedState.js';
 import { isRoutedWrite } from '../../protocol/commands.js';
-import { reassemble } from '../../protocol/fragments.js';
+import { isLastFragment, reassemble } from '../../protocol/fragments.js';
 import type { ClientDescription } from '../../protocol/http/diagnostics.js';
 import { RequestReader } from '../../protocol/requestReader.js';
 import {
@@ -89,7 +89,7 @@ export class Connection extends Session {
   /** The frames that wait for a pong after a freeze. */
   #unconfirmed: KeptFrames | undefined;
   /** The pieces so far of a peer's large frame. */
-  #fragments: Uint8Array[] | undefined;
+  #fragments: KeptFrames | undefined;
   #freezes: number;
   /** A HELLO after the handshake is being verified. */
   #isRenewing = false;
@@ -146,11 +146,15 @@ export class Connection extends Session {
     }
     if (bytes.length > limits.maxFrameBytes) this.#reject(CLOSE_TOO_BIG);
     else if (bytes[REQUEST_OPCODE_AT] !== OP_FRAGMENT || !this.isPeer) this.#receiveFrame(bytes);
-    else {
-      this.#fragments ??= [];
-      const frame = reassemble(this.#fragments, bytes);
-      if (frame !== undefined) this.#receiveFrame(frame);
-    }
+    else this.#receiveFragment(bytes);
+  }
+
+  #receiveFragment(bytes: Uint8Array): void {
+    const kept = this.#fragments ?? { frames: [], bytes: 0 };
+    // The limit of a transaction counts its arguments, but not their lengths and headers.
+    this.#keep(bytes, kept, 2 * this.#deps.limits.maxPipelinedBytes);
+    this.#fragments = isLastFragment(bytes) ? undefined : kept;
+    if (this.#fragments === undefined) this.#receiveFrame(reassemble(kept.frames));
   }
 
   #receiveFrame(bytes: Uint8Array): void {

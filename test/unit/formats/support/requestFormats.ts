@@ -223,7 +223,7 @@ const PEER_REQUESTS: Samples = {
   },
   OP_FRAGMENT: {
     write: () => Buffer.concat([...fragmentsOf(bytesOf('frame'))]),
-    read: (bytes) => reassemble([], bytes),
+    read: (bytes) => reassemble([bytes]),
     meaning: bytesOf('frame'),
   },
   OP_CHECK_WATERMARK: sample(

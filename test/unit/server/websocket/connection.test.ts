@@ -1,5 +1,7 @@
 import { describe, expect, test } from 'vitest';
-import { OP_PING, OP_TOPOLOGY } from '../../../../src/protocol/wire.js';
+import { fragmentsOf } from '../../../../src/protocol/fragments.js';
+import { CLOSE_TOO_MUCH_PIPELINED, OP_PING, OP_TOPOLOGY } from '../../../../src/protocol/wire.js';
+import { PEER } from '../../../../src/security/principal.js';
 import { frameOf, get, hello } from '../../../e2e/support/rawSocket.js';
 import { ConnectionHarness } from '../../../support/connectionHarness.js';
 
@@ -54,5 +56,19 @@ describe('an unauthenticated connection', () => {
     connection.receive(ping(40 * KIB));
     connection.receive(frameOf(hello()));
     expect([connection.isAuthenticated, socket.closeCode]).toEqual([true, undefined]);
+  });
+});
+
+describe("the fragments of a peer's frame", () => {
+  test.each([
+    { kib: 1500, closeCode: undefined },
+    { kib: 2500, closeCode: CLOSE_TOO_MUCH_PIPELINED },
+  ])('are limited to twice max-pipelined: $kib KiB', ({ kib, closeCode }) => {
+    const { connection, socket } = new ConnectionHarness();
+    connection.principal = PEER;
+    const frame = frameOf({ id: 1, opcode: OP_PING, value: Buffer.alloc(kib * KIB) });
+    for (const fragment of fragmentsOf(frame)) connection.receive(fragment);
+    expect(socket.closeCode).toBe(closeCode);
+    expect(connection.frames).toBe(closeCode === undefined ? 2 : 1);
   });
 });
