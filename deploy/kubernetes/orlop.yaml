@@ -285,7 +285,7 @@ spec:
               scheme: HTTPS
             failureThreshold: 6
             periodSeconds: 10
-            timeoutSeconds: 5
+            timeoutSeconds: 10
           readinessProbe:
             httpGet:
               path: /readyz
@@ -293,7 +293,7 @@ spec:
               scheme: HTTPS
             failureThreshold: 2
             periodSeconds: 5
-            timeoutSeconds: 5
+            timeoutSeconds: 10
           startupProbe:
             httpGet:
               path: /livez

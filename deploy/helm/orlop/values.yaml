@@ -104,10 +104,11 @@ minReadySeconds: 10
 updateStrategy:
   type: RollingUpdate
 
-# Timing of the probes. A node responds to /livez also while it loads its data.
+# Timing of the probes. A node responds to /livez also while it loads its data. A probe can wait for
+# a script, which may run for 7.5 seconds by default.
 startupProbe: {periodSeconds: 2, timeoutSeconds: 5, failureThreshold: 60}
-livenessProbe: {periodSeconds: 10, timeoutSeconds: 5, failureThreshold: 6}
-readinessProbe: {periodSeconds: 5, timeoutSeconds: 5, failureThreshold: 2}
+livenessProbe: {periodSeconds: 10, timeoutSeconds: 10, failureThreshold: 6}
+readinessProbe: {periodSeconds: 5, timeoutSeconds: 10, failureThreshold: 2}
 
 podDisruptionBudget:
   enabled: true
