@@ -214,8 +214,8 @@ function validate(op: u32, permissions: u32, arrivalMs: u32): u32 {
     return STATUS_BAD_REQUEST;
   }
   if (!hasKey(op) ? !isKeylessValid(op) : !isKeyedValid(op)) return STATUS_BAD_REQUEST;
-  // Disk locations and ranks are local to a node, so only the node itself may use them.
-  const isLocal = (op == OP_MERGE && has(FLAG_LOCATION | FLAG_RANK))
+  // Disk locations, ranks and bases are local to a node, so only the node itself may use them.
+  const isLocal = (op == OP_MERGE && has(FLAG_LOCATION | FLAG_RANK | FLAG_BASE | FLAG_DIGEST))
     || (op == OP_SCAN && has(FLAG_WITH_RANK));
   if (isLocal && !isOwn(permissions)) return STATUS_BAD_REQUEST;
   if (!authorize(permissions, command, namespace_(), keyAt, keyLength)) return STATUS_FORBIDDEN;
