@@ -39,10 +39,20 @@ export function mergeOf(change: Change): Request {
   return { op: OP.MERGE, key, version, value: change.value, encoding: change.encoding, ...expiry };
 }
 
+/** The value of a renewal: a ticket, the base version and a digest. */
+const RENEWAL_BYTES = 20;
+const RENEWAL_BASE_AT = 8;
+
 /** The version and value of a change. The value is a latin1 string. */
 interface LastChange {
   readonly version: bigint;
   readonly value: string;
+}
+
+/** A renewal keeps the value of its base version. */
+interface LastRenewal {
+  readonly version: bigint;
+  readonly base: bigint;
 }
 
 /**
@@ -51,6 +61,7 @@ interface LastChange {
  */
 export class LastChanges {
   readonly #last = new Map<string, LastChange>();
+  readonly #renewals = new Map<string, LastRenewal>();
   readonly #feeds: readonly FeedReader[];
 
   /** Enables the store's feeds for `consumer`. */
@@ -72,6 +83,12 @@ export class LastChanges {
       const name = memory.toString('latin1', keyAt, valueAt);
       const version = feed.version();
       if (version <= (this.#last.get(name)?.version ?? 0n)) continue;
+      if (feed.kind === 'edit' && valueLength === RENEWAL_BYTES) {
+        const base = memory.readBigUInt64LE(valueAt + RENEWAL_BASE_AT);
+        if (version > (this.#renewals.get(name)?.version ?? 0n))
+          this.#renewals.set(name, { version, base });
+        continue;
+      }
       const value = memory.toString('latin1', valueAt, valueAt + valueLength);
       this.#last.set(name, { version, value });
     }
@@ -90,9 +107,10 @@ export class LastChanges {
       if (status !== 0) continue;
       found++;
       const same = Buffer.from(value ?? []).toString('latin1') === change.value;
-      if (version !== change.version || !same) {
-        throw new Error(`${name} is at ${version}, its last change was ${change.version}`);
-      }
+      const renewal = this.#renewals.get(name);
+      const last = renewal?.base === change.version ? renewal.version : change.version;
+      if (version !== last || !same)
+        throw new Error(`${name} is at ${version}, its last change was ${last}`);
     }
     return found;
   }

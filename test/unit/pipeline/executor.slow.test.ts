@@ -61,6 +61,11 @@ describe.each([1, 3])('the executor with %i arenas', (arenas) => {
   test('serves other sessions between scans and enforces deadlines', () => {
     const harness = new PipelineHarness(arenas);
     const [greedy, second, other] = [harness.session(), harness.session(), harness.session()];
+    // A scan of an empty database costs next to nothing.
+    const keys = upTo(30_000).map((id) => set(id, `key ${id}`, ''));
+    for (let at = 0; at < keys.length; at += 1000)
+      harness.pipeline.submit(harness.session(), frameOf(...keys.slice(at, at + 1000)));
+    harness.timers.runUntilIdle();
     const scans = upTo(60).map((id) => ({ id, opcode: OP_SCAN, key: 'none', limit: 10_000 }));
     harness.pipeline.submit(greedy, frameOf(...scans, { ...set(60, 'late', ''), deadlineMs: 500 }));
     harness.pipeline.submit(second, frameOf(...scans));
