@@ -38,7 +38,10 @@ export interface WholeValuesDeps extends LocalStore {
   readonly hasRoom: () => boolean;
   /** Sends MERGEs, and calls back with their highest final status once the peer has them. */
   readonly send: (request: Uint8Array, done: (status: number) => void) => void;
-  /** The edits of a key that have been sent and not acknowledged, in order. */
+  /**
+   * The edits of a key that have been sent and not acknowledged, in order. They are views of
+   * frames, whose buffers may be reused after the next response.
+   */
   readonly editsInFlight: (key: Uint8Array) => Uint8Array[];
   readonly onRejected: (status: number) => void;
 }
@@ -155,8 +158,9 @@ export class WholeValues {
     const versionOf = (edit: Uint8Array): bigint => firstRequest(edit).field(FLAG_VERSION) ?? 0n;
     const edits = editsInFlight(key).filter((edit) => versionOf(edit) > version);
     if (edits.length === 0) return version;
+    const lastVersion = edits.map(versionOf).reduce(higherVersion);
     const isApplied = !RETRIED_STATUSES.includes(yield* this.#merge(behind, Buffer.concat(edits)));
-    return isApplied ? edits.map(versionOf).reduce(higherVersion) : version;
+    return isApplied ? lastVersion : version;
   }
 
   *#merge(behind: BehindKey, requests: Uint8Array): Task<number> {

@@ -4,6 +4,8 @@ import { Worker } from 'node:worker_threads';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { encodeFence } from '../../../../src/cluster/replication/epochFence.js';
 import { purgeRequest } from '../../../../src/cluster/replication/replicaRequests.js';
+import { WholeValues } from '../../../../src/cluster/replication/wholeValues.js';
+import { requestFrame } from '../../../../src/protocol/request.js';
 import { TYPE_LIST } from '../../../../src/protocol/wire.js';
 import { edit } from '../../../support/edits.js';
 import type { Operation } from '../../../support/elements.js';
@@ -256,6 +258,39 @@ describe('a list above the largest value', () => {
     expect(pair.progress.isCopyingTo('b')).toBe(false);
     expect([pair.allAcked, pair.sender.sentWholeValues, pair.rejected]).toEqual([true, 1, []]);
     expect(fingerprintOf(pair.peer, KEY)).toBe(fingerprintOf(pair.node, KEY));
+  });
+
+  test('does not read the edits in flight again once it has sent them', () => {
+    const pair = startWithoutCopy();
+    const version = peek(pair.node).version as bigint;
+    const key = Buffer.from(KEY);
+    const editAt = (at: bigint): Uint8Array =>
+      requestFrame({ id: 0, opcode: OP.MERGE, flags: FLAG.VERSION, version: at, key });
+    const frame = editAt(version + 1n);
+    const acknowledgements: ((status: number) => void)[] = [];
+    const values = new WholeValues({
+      clock: { nowMs: () => pair.node.nowMs },
+      sendLocal: (request, callback) => pair.reads.push({ request, callback }),
+      hasRoom: () => true,
+      send: (request, done) => {
+        // A frame may be acknowledged, and its buffer reused, before this request is.
+        if (Buffer.compare(request, frame) === 0) frame.set(editAt(version + 2n));
+        acknowledgements.push(done);
+      },
+      editsInFlight: () => [frame],
+      onRejected: () => {},
+    });
+    const finished: bigint[] = [];
+    const replace = (n: bigint): void => values.replace(key, version + n, () => finished.push(n));
+    replace(0n);
+    pair.finishReads();
+    replace(1n);
+    replace(2n);
+    while (finished.length === 0) {
+      (acknowledgements.shift() as (status: number) => void)(STATUS.OK);
+      if (finished.length === 0) pair.finishReads();
+    }
+    expect(finished).toEqual([0n, 1n]);
   });
 
   test('arrives after more lost connections than there are snapshots', () => {
