@@ -142,11 +142,11 @@ const paced: Case['open'] = async (target, defer) => {
   return { run };
 };
 
-/** An operation is a second without requests. Only the first round follows a load. */
+/** An operation is a millisecond without requests. The rounds follow one load. */
 const resting: Case['open'] = async (target, defer) => {
   await (await paced(target, defer)).run(PACED_WARM_UP_MS);
   await sleep(REST_AFTER_MS);
-  return { run: (ms) => sleep(ms, ms / 1000) };
+  return { run: (ms) => sleep(ms, ms) };
 };
 
 type Plan = readonly (readonly [Setup, readonly Case[]])[];
@@ -160,7 +160,7 @@ export function everydayPlan(): Plan {
     warmUpMs: PACED_WARM_UP_MS,
   });
   const rest = {
-    name: `a second at rest, from ${REST_AFTER_MS / 1000} s after a load`,
+    name: `a millisecond at rest, from ${REST_AFTER_MS / 1000} s after a load`,
     open: resting,
   };
   return [

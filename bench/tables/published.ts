@@ -41,6 +41,7 @@ const FILES = [
   'forwarding',
   'http',
   'plain-client',
+  'everyday',
   'redis-cluster',
   'scale',
   'tracing',

@@ -39,8 +39,8 @@ const LINES = {
   local: ['the same with local reads', 'plain-client', /with local reads, /, CPU],
   paced: [
     'CPU per request at 2,000 a second, not pipelined, with logs',
-    'plain-client',
-    /single requests/,
+    'everyday',
+    /single requests.*with data logs/,
     CPU,
   ],
   steady: ['p99 latency at that rate, with five million keys', 'cluster-large', /steady$/, MS],

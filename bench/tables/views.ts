@@ -322,6 +322,7 @@ const VIEWS: Readonly<Record<string, View>> = {
   collections: cpuView('collections'),
   forwarding: cpuView('forwarding'),
   'plain-client': cpuView('plain-client', (workload) => !workload.startsWith('other: ')),
+  everyday: cpuView('everyday'),
   jobs: cpuView('jobs'),
   'redis-cluster': cpuView('redis-cluster'),
   scale,
