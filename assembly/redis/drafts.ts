@@ -1,9 +1,14 @@
 /**
- * Gives a key a new collection that exceeds the largest value, and so fits in no record. Attempts
- * of the transaction copy its tree to the key's draft (`commands/draft.ts`), each continuing where
- * the last has stopped. The one that finds the draft complete commits it with its other writes.
+ * Lets a Redis command, such as COPY or SUNIONSTORE, give a key a new collection that is larger
+ * than `--max-value`. No feed record can hold such a value, so it is written in parts to the key's
+ * *draft*, a tree that no command sees (`commands/draft.ts`).
  *
- * The series is a hash of the elements, so a draft is used only if they are still the same.
+ * That takes too long for one attempt of the transaction. So each attempt adds some parts, ends
+ * without another effect, and the next continues where it has stopped. The attempt that finds the
+ * draft complete commits it together with its other writes.
+ *
+ * The source may change between two attempts. A draft is therefore labeled with a *series*, a hash
+ * of the elements that it is to get, and is continued only while the source still has that hash.
  */
 import { packedBytesMax, valueBytesMax } from "../base/layout";
 import { STATUS_BUSY, STATUS_NO_SPACE } from "../base/wire";
@@ -33,10 +38,17 @@ import { OUTCOME_BUILDING, OUTCOME_NEW_DRAFT } from "./outcome";
 import { Entry, checkResult, findOwnDraft, pause, resume, useDraft } from "./transaction";
 import { MODE_DRAFTS, WORK_SLICE } from "./workspace";
 
-/** Far longer than a step of RENAME, because each attempt has to build the tree again. */
+/**
+ * The work after which an attempt stops copying a tree that the transaction has computed. It is far
+ * more than for a step of RENAME, whose source is stored, because each attempt has to compute this
+ * tree again before it can continue.
+ */
 const STAGED_STEP_WORK: u32 = 64 * WORK_SLICE;
 
-/** `fields` is the value of a head, which may be from another arena. */
+/**
+ * The series of a draft for the tree whose head item has its value at `fields`. It takes that
+ * address and not the item, because the tree may be in another arena.
+ */
 function seriesOf(type: u32, fields: u32): u64 {
   const contents = mix(load<u64>(fields, HEAD_DIGEST), load<u32>(fields, HEAD_LENGTH));
   return mix(mix(contents, type), valueBytesMax);
@@ -50,8 +62,11 @@ function lookUpWithDraft(entry: Entry): u64 {
 }
 
 /**
- * Returns how many elements of the tree with these `fields` are in the key's draft. With all of
- * them, it has become the entry's value.
+ * Finds or begins the key's draft for the tree with these `fields`, and returns how many elements
+ * it has so far. A draft of another series is dropped. A complete one becomes the entry's value.
+ *
+ * After beginning a draft, this ends the attempt, so that the host locks the transaction's keys and
+ * repeats it with MODE_DRAFTS.
  */
 export function openDraft(entry: Entry, type: u32, fields: u32): u32 {
   const series = seriesOf(type, fields);
@@ -71,7 +86,10 @@ export function openDraft(entry: Entry, type: u32, fields: u32): u32 {
   return statedCount(draft);
 }
 
-/** A draft that is refused halfway would stay on the replicas until it expires. */
+/**
+ * Checks that the whole collection will fit, before the first part is written. Parts are replicated
+ * at once, so a draft that is refused halfway would stay on the replicas until it expires.
+ */
 function checkRoom(entry: Entry, type: u32, fields: u32): u32 {
   const length = load<u32>(fields, HEAD_LENGTH);
   const count = load<u32>(fields, HEAD_COUNT);
@@ -79,7 +97,9 @@ function checkRoom(entry: Entry, type: u32, fields: u32): u32 {
     return REFUSED | STATUS_NO_SPACE;
   }
   const bytes = valueCharge(type, length, count, 0);
-  // Until the commit the old value counts too, and beyond the slack a follower may refuse batches.
+  // The quota is checked twice. Until the commit, the old and the new value must fit together,
+  // within the quota's slack, beyond which a follower may refuse batches. After the commit, the new
+  // value must fit without the slack, but the old one no longer counts.
   const room = checkQuota(database(), bytes, 0, true);
   return room == WRITTEN ? checkQuota(database(), bytes, 0, false, chargeOfCurrent()) : room;
 }
@@ -90,8 +110,12 @@ export function buildPart(head: u32, start: u32): u32 {
 }
 
 /**
- * Adds the part in scratch space to the key's draft, and returns the draft's count. It unpins the
- * lane, so that replaced nodes can be reused. Only the attempt's first part may count as a wait.
+ * Adds the part in scratch space to the key's draft, and returns the draft's number of elements. It
+ * then unpins the lane for a moment, so that the tree nodes which the part has replaced can be
+ * reused.
+ *
+ * If memory is short, only the attempt's first part (`isFirst`) reports a wait, which has a time
+ * limit. After that the attempt has made progress, and ends as an ordinary step.
  */
 export function addPart(entry: Entry, type: u32, bytes: u32, isFirst: bool): u32 {
   releaseTemporary();
@@ -116,7 +140,10 @@ export function addPart(entry: Entry, type: u32, bytes: u32, isFirst: bool): u32
   return count;
 }
 
-/** Replaces the entry's staged tree by a draft. Ends the attempt if that takes long. */
+/**
+ * Copies a tree that the transaction has computed in its staging area to the key's draft, which
+ * then is the entry's value. After `STAGED_STEP_WORK` it ends the attempt, and the next continues.
+ */
 export function draftStagedTree(entry: Entry): void {
   const head = entry.item;
   const type = itemKind(head);

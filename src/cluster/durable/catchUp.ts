@@ -4,13 +4,16 @@
  *   claim ─┬ the log has the entries after its position ─▶ send those
  *          └ otherwise ─▶ compare the keys ─▶ send the difference and the entries made meanwhile
  *
- * The follower gets all that in one batch, so that its copy stays whole and counts in a takeover.
- * A large difference would take too much memory, and is sent in parts if the other owners are a
- * quorum. So is any difference from a copy that is not whole. Writes never wait for either.
+ * The follower normally gets the difference and those entries in one batch. Its copy then never
+ * holds a part of a transaction, so it stays *whole*, and a takeover can adopt it at any moment. A
+ * large difference would take too much memory that way. It is sent in parts instead, provided that
+ * the other owners are a quorum without this follower. A copy that is not whole anyway always gets
+ * parts. In no case do writes wait for the catch-up.
  *
- * A version cannot go down, neither in a store nor in a data log. So a follower's write that the
- * master lacks is rolled back by the master, which stores its own state of the key again, above
- * that write. All owners get that like any write, and end with the same version.
+ * The follower may also have a write that the master lacks, from an earlier master. It cannot just
+ * go back to the master's state, because stores and data logs keep the highest version of a key. So
+ * the master *rolls the write back*: it stores its own state of the key again, with a version above
+ * that write. All owners get that like any other write, and end with the same version.
  */
 
 import { invariant } from '../../base/invariant.js';
@@ -57,12 +60,19 @@ import {
 import { createEntry, type Entry, isWhole, recordsOf, sizeOf } from './partitionLogs.js';
 import { applyLocally } from './replicaService.js';
 
-/** The backlog may reach this multiple of a follower's capacity while a step of the copy waits. */
+/**
+ * While a step of the copy waits for the follower, the backlog may grow to this multiple of
+ * `limits.capacity`. Beyond that, the catch-up starts again.
+ */
 const BACKLOG_FACTOR = 8;
-/** The backlog is sent at this interval while the rate limit holds up a copy. */
+/** While the rate limit holds up a copy, the catch-up wakes this often to send its backlog. */
 const MAX_PAUSE_MS = 20;
 
-/** The MERGE that gives a key's state a version above `floor`, unless the key has changed. */
+/**
+ * Builds the MERGE of a rollback, which stores this node's state of a key (`own`) again with a
+ * version above `floor`. The request is conditional, and fails if the key has changed since `own`
+ * was read.
+ */
 function restampRequest(key: Uint8Array, own: ReplicaResponse, floor: bigint, nowMs: number) {
   const fields = { id: 0, opcode: OP_MERGE, key, version: versionAbove(floor) };
   const flags = FLAG_VERSION | FLAG_CURSOR;
@@ -74,12 +84,13 @@ function restampRequest(key: Uint8Array, own: ReplicaResponse, floor: bigint, no
   const item = { ...fields, expiryMs, encoding };
   const expiry = expiryMs === 0 ? 0 : FLAG_EXPIRY;
   if (!own.isOversized) return requestFrame({ ...item, cursor, value, flags: flags | expiry });
-  // An edit without operations: its ticket, the previous version, and the digest before and after.
+  // An oversized collection fits in no request, so it gets its new version from an edit without
+  // operations. That consists of a ticket, the previous version, and the digest before and after.
   const edit = Buffer.concat([encodeU64(0n), encodeU64(cursor), value, value]);
   return requestFrame({ ...item, value: edit, flags: FLAG_VERSION | FLAG_EDIT_RECORD | expiry });
 }
 
-/** See `Master`. */
+/** The members of `Master` that a catch-up uses. Importing that class would make a cycle. */
 interface CatchUpMaster {
   readonly sets: ReadonlyMap<number, ReplicaSet>;
   readonly cutRound: number;
@@ -91,24 +102,40 @@ export class CatchUp {
   readonly #master: CatchUpMaster;
   readonly #follower: Follower;
   readonly #backlog: Backlog;
-  /** The follower has acknowledged no entry after this round. */
+  /**
+   * The master's round when the catch-up began. The follower has acknowledged no later entry, so
+   * the other owners have all its writes once they have this round.
+   */
   readonly #startRound: number;
   #partitions: readonly number[];
   readonly #records = new RecordBuffer();
-  /** For the partitions whose keys are compared, the positions before the backlog. */
+  /**
+   * For each partition whose keys are compared, the position that the follower reaches with
+   * `#records`. The entries of the backlog continue from there.
+   */
   readonly #positions = new Map<number, Position>();
   readonly #bandwidth: TokenBucket;
-  /** A follower takes one batch at a time, so on a long link the parts grow to this window. */
+  /**
+   * Sets the size of the parts. A follower takes one batch per round trip, so on a link with a long
+   * round trip the parts must be larger to use its bandwidth.
+   */
   readonly #window: TransferWindow;
   /**
-   * The keys that are copied after the comparison, one by one: oversized collections, and those
-   * whose edits were dropped from the backlog. By `toLatin1`, with the sizes of the oversized ones.
+   * The keys that are copied one by one after the comparison: oversized collections, and keys whose
+   * edits were dropped from the backlog. Maps `toLatin1(key)` to the size of an oversized
+   * collection, or else to 0.
    */
   readonly #edited = new Map<string, number>();
   #hasCompared = false;
-  /** The one of those that is being copied, and its records since, which must follow the copy. */
+  /**
+   * The key of `#edited` that is being copied now, and the records written to it since its copy
+   * began. They are held back, because the follower can apply them only after the copy.
+   */
   #current: { readonly name: string; readonly records: Uint8Array[] } | undefined;
-  /** Whether the follower's copies of all these partitions are partial or damaged. */
+  /**
+   * Whether the follower may get parts: its copies of all these partitions are partial or damaged
+   * already, or the master has decided that they may become partial.
+   */
   #isPartial = true;
   #earlyPartBytes = 0;
   #rolledBack = 0;
@@ -144,7 +171,8 @@ export class CatchUp {
     this.#follower.catchingUp.get(this.#partitions[0] as number) === this.#backlog;
 
   *#run(): Task {
-    // The claim shows the round trip of the link, without the work on a part.
+    // The window times the claim, because that takes the follower almost no work, and so measures
+    // the round trip of the link alone.
     const claim = this.#window.start(this.#follower.claim(this.#partitions), 0);
     const { preamble, entries } = (yield* claim) ?? interrupt();
     if (entries.length !== this.#partitions.length) interrupt();
@@ -154,7 +182,10 @@ export class CatchUp {
     if (this.#partitions.length > 0) yield* this.#copy();
   }
 
-  /** Links the partitions whose entries the log still has, and keeps the others. */
+  /**
+   * Sends the missing entries of each partition for which this node's log still has them, given the
+   * follower's positions. The other partitions stay in `#partitions`, for a comparison.
+   */
   #replay(theirs: readonly Entry[]): void {
     const { logs } = this.#context;
     const tails = new Map<number, Entry[]>();
@@ -193,7 +224,8 @@ export class CatchUp {
     meter.record(1);
     this.#hasCompared = true;
     yield* this.#copyEdited();
-    // The records may include a part of a transaction that is not an entry yet.
+    // The comparison has read the live store, so the records may include a part of a transaction
+    // that is not in an entry yet. After the next cut, the backlog has the rest of it.
     yield* suspend(afterCut);
     if (!this.#isRunning()) interrupt();
     log.info({ peer, rolledBack: this.#rolledBack }, 'compared the durable databases with a peer');
@@ -217,7 +249,8 @@ export class CatchUp {
     };
     const backlog = this.#backlog;
     for (const [name, bytes] of this.#edited) {
-      // The copy has the effects of all entries so far.
+      // The copy that follows includes the effects of all entries so far. So the backlog is emptied
+      // first, which drops its edits of this key, and only later ones are kept for the follower.
       this.#shortenBacklog(0);
       const current = { name, records: [] };
       this.#current = current;
@@ -226,13 +259,15 @@ export class CatchUp {
       this.#edited.delete(name);
       this.#current = undefined;
       for (const record of current.records) this.#records.add(record);
-      // The early parts of a collection expire unless the last one follows.
+      // The follower lets the early parts of a collection expire unless the last one follows soon.
+      // So after an oversized collection, the records are sent even if they are few.
       if (bytes > 0 || this.#hasPart) yield* this.#sendPart();
       backlog.bytes = sizeOf(backlog.entries);
       backlog.maxBytes -= bytes;
     }
   }
 
+  /** Copies the current state of one key of `#edited`. */
   *#copyLast(key: Uint8Array, onPart: (bytes: number) => void): Task {
     const { view, sendLocal, clock } = this.#context;
     const response = yield* ask(sendLocal, peekRequest(key, true));
@@ -255,6 +290,10 @@ export class CatchUp {
     return yield* this.#follower.sendEarlyPart(part);
   }
 
+  /**
+   * Removes the follower's older value of a collection that does not fit beside the new one. That
+   * makes its copy partial, so this returns false instead if a quorum still depends on the copy.
+   */
   *#makeRoom(removal: Uint8Array): Task<boolean> {
     this.#isPartial ||= this.#isSpare();
     if (!this.#isPartial) return false;
@@ -285,7 +324,10 @@ export class CatchUp {
     }
   }
 
-  /** The rate limit is only for a new owner. Any other may soon be needed for a quorum. */
+  /**
+   * Whether the follower is a new owner that a migration fills. Only that is held to the rate
+   * limit, because a returning owner may soon be needed for a quorum.
+   */
   #isMigration(): boolean {
     const { id } = this.#follower;
     const set = this.#master.sets.get(this.#partitions[0] as number);
@@ -293,9 +335,13 @@ export class CatchUp {
   }
 
   /**
-   * Moves the backlog to the records if it has `minBytes`, so that a long copy takes little memory.
-   * Whole values can be sent in any order. But an edit needs the value before it, which the
-   * follower is sure to have only after the comparison, and only of keys that are not copied later.
+   * Once the backlog has `minBytes`, moves its writes to `#records`, from where they can leave in
+   * parts. A long copy then takes little memory.
+   *
+   * Whole values can be merged in any order. But an edit applies only to the value before it, and
+   * the follower is not sure to have that until the comparison has ended. So an earlier edit is
+   * dropped, and its key is copied later instead. Further edits of such a key are dropped too,
+   * until its copy begins.
    */
   #shortenBacklog(minBytes: number): void {
     const backlog = this.#backlog;
@@ -326,7 +372,10 @@ export class CatchUp {
     return this.#records.bytes >= Math.max(COPY_PART_BYTES, this.#window.bytes);
   }
 
-  /** Sends the records so far, if the follower's copy may be partial until the end. */
+  /**
+   * Sends the records so far as one part, unless the follower's copy has to stay whole. It may
+   * become partial once the difference exceeds the capacity and the other owners are a quorum.
+   */
   *#sendPart(): Task {
     const isLarge = this.#records.bytes + this.#earlyPartBytes > this.#context.limits.capacity;
     this.#isPartial ||= isLarge && this.#isSpare();
@@ -334,12 +383,17 @@ export class CatchUp {
     if (!this.#isRunning()) interrupt();
     const { bytes } = this.#records;
     const entries = this.#records.takePart(this.#positions);
-    // A failure ends the catch-up, and this task is never resumed.
+    // If the part fails, the follower is unlinked, which ends the catch-up. This task is then never
+    // resumed.
     const ack = suspend((resume) => this.#follower.send(entries, resume));
     yield* this.#window.start(ack, bytes);
   }
 
-  /** Has this node's state of a key replace the given version, by a record or by an entry. */
+  /**
+   * Makes this node's state of a key replace the follower's, which has `version`. If this node's
+   * version is higher by now, a record of it is enough. Otherwise this node rolls the follower's
+   * write back, and the new version reaches all owners in an ordinary entry.
+   */
   *#overwrite({ key, version }: Surplus): Task {
     const { sendLocal, clock } = this.#context;
     let status: number | undefined;
@@ -348,7 +402,8 @@ export class CatchUp {
       const own = response && decodeReplicaResponse('', response);
       if (own === undefined || !this.#isRunning()) interrupt();
       if (own.isOversized) this.#copyLater(key);
-      // The key has been written since, perhaps by an edit, which the follower could not apply.
+      // The key has been written since the comparison, so no rollback is needed. But that write may
+      // be an edit, which does not apply to the follower's value, so the whole value is sent.
       if ((own.version ?? 0n) > version) {
         if (!own.isOversized) this.#records.add(mergeRequest(key, own, clock.nowMs()));
         return;

@@ -1,6 +1,9 @@
 /**
- * Reads the records of durable databases from the feeds, cut by cut (`store/consistentCut.ts`). It
- * shares the tails of the fan-out, and copies the records before those are released.
+ * Reads the records of durable databases from the feeds, and groups them by cut and partition. A
+ * *cut* is a point in all feeds at which no transaction is in progress (`store/consistentCut.ts`).
+ *
+ * The reader has no tail of its own in the feeds, but shares those of the cache's fan-out. The
+ * fan-out may release records between two cuts, so the reader copies them into a buffer first.
  */
 import { databaseOf, isInMask } from '../../base/databases.js';
 import { u32At } from '../../protocol/bytes.js';
@@ -17,11 +20,12 @@ export interface CutReaderDeps extends Pick<NodeContext, 'clock'> {
   readonly feeds: readonly FeedReader[];
   readonly topology: Topology;
   readonly databases: number;
-  /** Whether the current record is kept. */
+  /** Whether the record at which the feed stands is to be replicated. */
   readonly accepts: (partition: number, record: FeedReader) => boolean;
   readonly onClear: () => void;
 }
 
+/** The buffer of records keeps at most this much memory from one cut to the next. */
 const KEPT_BYTES = 256 * 1024;
 
 export class CutReader {
@@ -37,7 +41,7 @@ export class CutReader {
     this.#deps = deps;
   }
 
-  /** Must precede the release of a feed. */
+  /** Copies a feed's new records. Call it before the fan-out releases them to be overwritten. */
   readAll(feedIndex: number): void {
     const feed = this.#deps.feeds[feedIndex] as FeedReader;
     feed.markHead();
@@ -45,8 +49,9 @@ export class CutReader {
   }
 
   /**
-   * Visits each partition's MERGE requests since the last cut, which are valid during the call.
-   * Returns false instead if a thread is in the middle of a transaction.
+   * Takes a cut, and calls `visit` with each partition's MERGE requests since the previous one. The
+   * requests are valid only during that call. Returns false, and visits nothing, if no cut is
+   * possible because a thread is in the middle of a transaction.
    */
   takeCut(visit: (partition: number, records: readonly Uint8Array[]) => void): boolean {
     const sequence = takeCut(this.#deps.feeds);
@@ -54,7 +59,8 @@ export class CutReader {
     this.sequence = sequence;
     for (const feed of this.#deps.feeds) this.#read(feed);
     if (this.#offsets.size === 0) return true;
-    // An edit must follow the earlier writes of its key, which may be in another thread's feed.
+    // An edit must follow the earlier writes of its key, which may be in another thread's feed. A
+    // key's versions only grow, so sorting by version restores their order.
     for (const [partition, offsets] of this.#offsets)
       visit(partition, this.#spansOf(offsets.sort(this.#byVersion)));
     this.#offsets = new Map();
@@ -69,7 +75,7 @@ export class CutReader {
     return high || u32At(bytes, a + at) - u32At(bytes, b + at);
   };
 
-  /** Adjacent records share a view. */
+  /** Returns views of the records at `offsets`. Records that are adjacent share one view. */
   #spansOf(offsets: readonly number[]): Uint8Array[] {
     const { bytes } = this.#records;
     const spans: Uint8Array[] = [];

@@ -1,9 +1,12 @@
 /**
- * Replicates a node's durable databases; docs/internals/durable.md has the protocol. It exists once
- * the cluster has such a database, and runs on the main thread. After each topology change:
+ * Replicates a node's durable databases; docs/internals/durable.md has the protocol. This class
+ * exists once the cluster has such a database, and runs on the main thread. It drives `Master`
+ * through each topology change, in these steps:
  *
  *   all threads have it ─▶ a cut ─▶ the partitions that this node loses are delivered ─▶ settled
  *   the other nodes have settled ─▶ `Takeover` of those that it gains ─▶ `CatchUp` of their owners
+ *
+ * A node has *settled* when it has given up the partitions of which it is no longer the master.
  */
 import { backoffMs } from '../../base/backoff.js';
 import { coalesce } from '../../base/coalesce.js';
@@ -43,7 +46,10 @@ export interface DurableReplicationDeps
     Pick<ForwarderDeps, 'credentials' | 'makeLink'> {
   readonly lane: Pick<StoreLane, 'index' | 'arenaLanes'>;
   readonly positions: PositionTable;
-  /** The topology before the first with a durable database. Undefined after a start in that. */
+  /**
+   * The last topology without a durable database. Undefined if this node has started in a topology
+   * that already had one.
+   */
   readonly earlierTopology: Topology | undefined;
   readonly store: Pick<Store, 'openAllFeeds' | 'arenas'>;
   readonly clusterClear: Pick<ClusterClear, 'versions' | 'hasLocalClears'>;
@@ -53,37 +59,48 @@ export interface DurableReplicationDeps
   readonly topologyVersion: () => number;
 }
 
-/** This node's progress under one topology. Times are on the monotonic clock. */
+/**
+ * This node's progress under one topology version, which is not the term of a position. Times are
+ * on the monotonic clock.
+ */
 interface Term {
   readonly topology: Topology;
   readonly databases: number;
   readonly sets: ReadonlyMap<number, ReplicaSet>;
   readonly distinctSets: readonly ReplicaSet[];
-  /** Those of which this node is the master. */
+  /** The part of `sets` of which this node is the master. */
   readonly own: ReadonlyMap<number, ReplicaSet>;
   readonly startMs: number;
   /** The first round that began after all threads had the topology. */
   firstRound: number | undefined;
   isSettled: boolean;
-  /** Each has false while the question is under way, and true once the node has agreed. */
+  /**
+   * The peers' answers to two questions of `askAll`: whether they have settled, and whether they
+   * consent to this node's restoration. An answer is false while it is awaited.
+   */
   readonly settledPeers: Map<string, boolean>;
   readonly promises: Map<string, boolean>;
   takeovers: number;
   /** The nodes that have answered the last takeover that has ended. */
   answered: ReadonlySet<string>;
-  /** Infinity while one is running. */
+  /** When the next takeover may start. Infinity while one is running. */
   takeoverAtMs: number;
 }
 
 const POLL_MS = 5;
 const MAX_RETRY_MS = 250;
-/** The longest wait for a previous master to deliver. */
+/** A successor waits at most this long for the previous master to deliver its last entries. */
 const HANDOVER_MS = 1_000;
+/** After this long without taking writes, a master refuses requests instead of delaying them. */
 const STALLED_MS = 2_000;
+/** How long a call of `hurry` has an effect. */
 const URGENT_MS = 100;
 const RPC_TIMEOUT_MS = 500;
 
-/** Two terms with the same scheme put each key into the same partition. */
+/**
+ * Identifies how keys are divided into partitions. Two terms with the same scheme put each key into
+ * the same partition, so a master can go on from one to the other without a takeover.
+ */
 const schemeOf = ({ topology: { cluster, target }, databases }: Term): string =>
   `${cluster} ${databases} ${databases & (target.unsharded ?? 0)} ${target.ranges.length}`;
 
@@ -95,18 +112,27 @@ export class DurableReplication {
   readonly #feeds: readonly FeedReader[];
   readonly #stepSoon: () => void;
   #term: Term;
-  /** The latest term that has settled. Its scheme is the reader's. */
+  /** The latest term that has settled. `#reader` divides the records by this term's scheme. */
   #settled: Term | undefined;
   #reader: CutReader;
-  /** The partitions that have become durable since the last settled term, with their positions. */
+  /**
+   * The partitions that have become durable since the last settled term, and the positions at which
+   * they start. Settling stores those positions.
+   */
   readonly #origins = new Map<number, Position>();
-  /** The version in which this node has started, if it has to end before any takeover. */
+  /**
+   * The topology version in which this node has started, if `#mayHaveForgotten` holds. The node
+   * then takes nothing over in that version, but proposes to end it.
+   */
   readonly #doubtfulVersion: number | undefined;
   #cutWaiters: (() => void)[] = [];
   #clears: Uint8Array | undefined;
   #down: readonly string[];
   #unsteadySinceMs: number | undefined;
-  /** Looking at all partitions takes milliseconds, so it is done only after a change. */
+  /**
+   * When `#step` next looks for lagging followers and publishes what is served. That visits all
+   * partitions and takes milliseconds, so it is done only after a change.
+   */
   #reviewAtMs = 0;
   #urgentUntilMs = 0;
   #timer: Timer | undefined;
@@ -166,12 +192,15 @@ export class DurableReplication {
 
   // The stream.
 
-  /** The mask of the databases whose writes the fan-out must not send to this cluster. */
+  /**
+   * The mask of the databases that this class replicates. The cache's fan-out must not also send
+   * their writes to the members of this cluster.
+   */
   get databases(): number {
     return (this.#settled?.databases ?? 0) & this.#term.databases;
   }
 
-  /** Sends the writes that have been made. */
+  /** Takes a cut and sends the writes before it. If no cut is possible now, it retries in 1 ms. */
   pump(): void {
     if (this.#isStopped) return;
     if (this.#master.replicate(this.#reader)) {
@@ -182,11 +211,15 @@ export class DurableReplication {
     this.#cutRetry = this.#deps.timers.after(1, () => this.pump());
   }
 
+  /** The fan-out calls this before it releases the records of a feed; see `CutReader`. */
   beforeRelease(feedIndex: number): void {
     this.#reader.readAll(feedIndex);
   }
 
-  /** A request may be waiting for all owners, and not only for a quorum. */
+  /**
+   * Reports that a request may be waiting for all owners. The followers that a quorum does not need
+   * then get their entries sooner; see `Follower.defer`.
+   */
   hurry(): void {
     this.#urgentUntilMs = this.#deps.clock.monotonicMs() + URGENT_MS;
   }
@@ -200,7 +233,7 @@ export class DurableReplication {
     return this.#master.isSending();
   }
 
-  /** The latest round of which a peer has all durable writes that it owns. */
+  /** The latest round up to which a peer has all writes of the durable partitions that it owns. */
   deliveredRound(id: string): number {
     const { awaitedRound, missedRound } = this.#master.followerOf(id);
     return Math.min(this.#master.cutRound, awaitedRound - 1, missedRound - 1);
@@ -220,7 +253,9 @@ export class DurableReplication {
       feeds: this.#feeds,
       topology: this.#term.topology,
       databases,
-      // Merges at a master come from a restore, a remote cluster or a rollback.
+      // A master replicates even the merges that peers have sent it, since those come from a
+      // restore, a remote cluster or a rollback. In other partitions, a peer's merges are the
+      // master's stream and are skipped, while a local write is kept for `Master.discard`.
       accepts: (partition, { fromPeer, memory, keyAt, valueAt }) =>
         master.sets.has(partition) || (!fromPeer && view.isDurable(memory, keyAt, valueAt)),
       onClear: () => {
@@ -252,14 +287,18 @@ export class DurableReplication {
     };
   }
 
-  /** Must be called before any other thread has the topology. */
+  /**
+   * Begins the term of a new topology. Call it before any other thread gets that topology, so that
+   * no thread routes by it while the partitions that this node loses still count as served.
+   */
   onTopology(): void {
     const { view, progress } = this.#deps;
     const before = this.#term;
     const term = this.#createTerm();
     this.#term = term;
     progress.durable.settledVersion = 0;
-    // Another node may have been the master in a version that this one has not seen.
+    // After a skipped version this node keeps no partition, because another node may have been the
+    // master in between. It has to take them all over again.
     const isNext = term.topology.version === before.topology.version + 1;
     this.#master.retain(isNext && schemeOf(term) === schemeOf(before) ? term.own : new Map());
     if (term.databases !== before.databases) this.#noteOrigins(before.topology, before.sets);
@@ -271,8 +310,10 @@ export class DurableReplication {
   }
 
   /**
-   * A member has acknowledged no write to a partition that was not durable `before`. So its copy is
-   * complete, and later than any from a time when the partition was durable before.
+   * Chooses the starting positions of the partitions that were not durable under `before`. No
+   * durable write to them has been acknowledged, so the copy of a member that holds one counts as
+   * complete. Its term is that of `before`, which ranks it above any position that is left from an
+   * earlier time when the partition was durable.
    */
   #noteOrigins(before: Topology, durable: ReadonlyMap<number, ReplicaSet>): void {
     const { self, instanceId } = this.#deps.view;
@@ -287,9 +328,13 @@ export class DurableReplication {
   }
 
   /**
-   * Whether this node's previous run may have left something in this topology that this run must
-   * honor: a promise, or a term that its log has lost and a takeover might not hear of. Two members
-   * cannot always end a version, and need not, because each of their changes involves both.
+   * Whether this node may have made a commitment in this topology before it restarted, and has
+   * forgotten it. That can be a promise (`Master.promise`), which is kept only in memory. It can
+   * also be a term that the node's log has lost, and that a takeover might not hear of from the
+   * majority that answers. Ending the topology version voids both.
+   *
+   * A cluster of two cannot always end a version. It need not, because each of its changes involves
+   * both members.
    */
   #mayHaveForgotten(): boolean {
     const { topology, own } = this.#term;
@@ -303,7 +348,10 @@ export class DurableReplication {
     });
   }
 
-  /** Fails the batch for a node that is declared dead, and spares one that returns the backoff. */
+  /**
+   * Reacts to the verdicts of gossip. The batch in flight to a dead peer fails now, and not at its
+   * timeout. A peer that returns is connected to at once, without waiting for the link's backoff.
+   */
   #onLiveness(): void {
     const { view } = this.#deps;
     const changed = view.peers.filter(({ id }) => view.isAlive(id) === this.#down.includes(id));
@@ -321,7 +369,10 @@ export class DurableReplication {
     this.#stepSoon();
   }
 
-  /** Does all that is due, and schedules itself for whatever no event announces. */
+  /**
+   * Advances the current term: settles, takes partitions over, starts catch-ups and publishes the
+   * result. It then sets a timer, because some of its conditions change without an event.
+   */
   #step(): void {
     if (this.#isStopped) return;
     const { clock, timers, progress, view, clusterClear, topologyVersion } = this.#deps;
@@ -331,9 +382,11 @@ export class DurableReplication {
     if (view.isMember && topologyVersion() === version) term.firstRound ??= progress.round + 1;
     this.pump();
     if (!term.isSettled) this.#settle(term);
-    // After a restart in an earlier topology, this node would accept the deposed master again.
+    // Claims wait until the topology is saved. Otherwise this node could restart in an earlier one,
+    // and would then accept the deposed master again.
     const mayClaim = term.isSettled && !this.#deps.hasUnsavedTopology?.();
-    // Until its own clears have ended, this node would reject a master's older keys.
+    // Clears from before this node joined would make its store reject a master's older keys, so it
+    // accepts no claim until those clears have ended.
     const isOpen = mayClaim && !clusterClear.hasLocalClears;
     if (isOpen) progress.durable.settledVersion = version;
     if (mayClaim && nowMs >= term.takeoverAtMs) this.#takeOver(term, nowMs);
@@ -352,6 +405,10 @@ export class DurableReplication {
       this.#timer = timers.after(Math.ceil(delayMs), () => this.#step()).unref();
   }
 
+  /**
+   * Gives up the partitions that this node has lost. It first waits for a cut after all threads
+   * have the topology, which has the last writes to them, and for the delivery of those writes.
+   */
   #settle(term: Term): void {
     const master = this.#master;
     const { firstRound = Number.POSITIVE_INFINITY } = term;
@@ -385,7 +442,11 @@ export class DurableReplication {
       if (!logs.positions.isEmpty(partition) && isVoid(partition)) logs.reset(partition, UNKNOWN);
   }
 
-  /** Must precede a cleanup. Returns false while this node may still need the keys. */
+  /**
+   * Voids the positions of the partitions that this node no longer owns. Call it before a cleanup
+   * drops their keys, or the positions would stand for keys that are gone. Returns false, and does
+   * nothing, until the term has settled, because the node may still need the keys.
+   */
   voidUnownedPositions(): boolean {
     const { sets, isSettled } = this.#term;
     const isUnowned = (it: number): boolean => !sets.get(it)?.owners.includes(this.#deps.view.self);
@@ -425,7 +486,11 @@ export class DurableReplication {
     });
   }
 
-  /** An earlier claim would be safe, but would fail the last requests of a planned hand-over. */
+  /**
+   * Whether all live peers have settled, which it asks them with an empty claim. Taking over
+   * earlier would be safe. But the claim would make the followers refuse the previous master's last
+   * entries, and so fail the last requests of a planned hand-over.
+   */
   #havePeersSettled({ settledPeers }: Term): boolean {
     return askAll(settledPeers, this.#deps.view.livePeerIds, (id, answer) =>
       runTask(this.#master.followerOf(id).claim([]), (reply) => {
@@ -435,7 +500,7 @@ export class DurableReplication {
     );
   }
 
-  /** Tells the threads what they may serve. */
+  /** Tells the I/O threads, through shared memory, which requests each partition can serve. */
   #publish(nowMs: number): void {
     const { progress } = this.#deps;
     const { durable } = progress;
@@ -458,7 +523,10 @@ export class DurableReplication {
 
   // The consent to restorations and to the end of a migration.
 
-  /** Whether this demoted node may be restored. Asks the masters, so call it only to do that. */
+  /**
+   * Whether the masters consent to the restoration of this demoted node. It asks those that have
+   * not, and they make a promise when they consent. So call it only when about to propose that.
+   */
   hasCaughtUp(): boolean {
     const { view, progress, rpc } = this.#deps;
     const { topology, distinctSets, promises } = this.#term;
@@ -478,9 +546,13 @@ export class DurableReplication {
   }
 
   /**
-   * The consent keeps a node from becoming a master that writes have to wait for. If all owners are
-   * demoted and their master is down, there are no writes, and a majority can go on without it. But
-   * an in-sync owner of two must have all writes, and so must one whose writes were given up.
+   * Whether this node's restoration needs the consent of a set's master. The consent shows that the
+   * node has caught up, so that it does not become a master that writes have to wait for.
+   *
+   * If all owners are demoted and their master is down, nothing is being written, and a majority
+   * may be restored without that master. There are two exceptions, which must catch up first: one
+   * of two owners, because being in sync says that it has all writes, and an owner that was
+   * forgotten.
    */
   #needsConsent({ owners, holders, master }: ReplicaSet): boolean {
     const { view } = this.#deps;
@@ -489,6 +561,10 @@ export class DurableReplication {
     return hasMaster || holders.needsAll || holders.forgotten.includes(view.self);
   }
 
+  /**
+   * The master's side of `hasCaughtUp`. It consents if node `id` is linked in all partitions that
+   * they share. One of two owners joins the quorum by its restoration, which takes a promise.
+   */
   #mayRestore(id: string, body: Uint8Array): boolean {
     const { topology, own, isSettled } = this.#term;
     const request = tryDecode(() => field.decode(restorationCodec, body));
@@ -519,12 +595,15 @@ export class DurableReplication {
     );
   }
 
-  /** The nodes that must agree to the end of a migration. */
+  /** The masters of the durable partitions, which must all consent to the end of a migration. */
   get masters(): string[] {
     return [...new Set(this.#term.distinctSets.map(({ master }) => master))];
   }
 
-  /** Whether the target owners have all partitions of which this node is the master. */
+  /**
+   * Whether this node consents to the end of the migration: the target owners have caught up in all
+   * partitions of which it is the master. Consenting promises their quorum (`Master.promise`).
+   */
   mayCommitMigration(): boolean {
     const { own, isSettled, topology } = this.#term;
     if (topology.previous === undefined || own.size === 0) return true;

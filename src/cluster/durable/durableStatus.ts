@@ -15,7 +15,7 @@ export interface DurableStatus {
   readonly waitingPartitions: number;
   /** The other owners that lack writes of this node's partitions, and are not being sent them. */
   readonly laggingOwners: number;
-  /** Follows the node's name in the cluster status. */
+  /** The problem, worded to follow the node's name in the cluster status. */
   readonly issue: string | undefined;
 }
 
@@ -53,7 +53,10 @@ export function durableStatusOf(
   return { waitingPartitions: waiting.length, laggingOwners: lagging.length, issue };
 }
 
-/** The issues that no master reports: members that disagree, and owners that are down. */
+/**
+ * The issues of the cluster status that no master can report: members that lack the quota of a
+ * durable database, and owners that are down while a database needs them.
+ */
 export function durableIssues(
   topology: Topology | undefined,
   down: readonly string[],

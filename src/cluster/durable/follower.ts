@@ -1,10 +1,15 @@
 /**
- * A master's stream of entries to one other node. One message is in flight at a time, and the next
- * has all cuts that were taken meanwhile.
+ * A master's stream of entries to one other owner, its *follower*. One message is in flight at a
+ * time, and the next has the entries of all cuts that were taken meanwhile. Each partition goes
+ * through these states:
  *
  *   a partition:   unlinked ─▶ catching up (`catchUp.ts`) ─▶ streamed ─▶ linked
  *
- * Nothing is sent twice. Any failure unlinks all partitions, and the master claims them again.
+ * A partition is *streamed* once the end of its catch-up is queued, so that new entries can follow
+ * it. It is *linked* once the follower has acknowledged that, and only then counts for a quorum.
+ *
+ * No message is sent twice. After any failure the master cannot know what the follower has applied,
+ * so it unlinks all partitions, and claims them again to learn the positions.
  */
 import { backoffMs } from '../../base/backoff.js';
 import * as field from '../../base/fieldCodec.js';
@@ -31,7 +36,7 @@ import {
 import { type Entry, sizeOf } from './partitionLogs.js';
 
 export interface FollowerEvents {
-  /** It has acknowledged the entries up to this round. */
+  /** The follower has acknowledged the entries up to this round. */
   readonly onAck: (follower: Follower, round: number) => void;
   /** How long the oldest entry without a quorum has waited. */
   readonly quorumWaitMs: () => number;
@@ -43,9 +48,9 @@ export interface FollowerEvents {
 export interface Backlog {
   readonly entries: Entry[];
   bytes: number;
-  /** Beyond this, the catch-up ends, and another begins. */
+  /** When `bytes` exceeds this, the catch-up is abandoned, and another begins. */
   maxBytes: number;
-  /** For the status: what its catch-up is copying, once that has begun. */
+  /** The catch-up's subject and progress, for the status. Unset until it begins to copy. */
   stage?: { readonly subject: 'keys' | 'large collections'; readonly meter: ProgressMeter };
 }
 
@@ -56,14 +61,17 @@ type Callback = (batch: Batch | undefined, status: number) => void;
 interface Unit {
   readonly round: number;
   readonly entries: readonly Entry[];
-  /** The amount that counts towards the capacity. */
+  /** The bytes that count towards the queue's capacity. The entries of a catch-up count as 0. */
   readonly bytes: number;
   readonly onAck?: () => void;
 }
 
-/** The most that is sent in one round trip. */
+/** The most bytes of a message that are sent before the master waits for a response. */
 const WINDOW_BYTES = 32 * PART_BYTES;
-/** A batch costs both sides more than dozens of entries, so those that no reply awaits collect. */
+/**
+ * One batch costs both sides more CPU time than dozens of entries do. So the entries for a follower
+ * that no reply waits for are collected, for up to `MAX_DEFERRALS` periods of this length.
+ */
 const DEFERRAL_MS = 10;
 const MAX_DEFERRALS = 5;
 const TIMEOUT_MS = 5_000;
@@ -73,18 +81,24 @@ const OUTRUN_MESSAGE =
 
 export class Follower {
   readonly id: string;
-  /** The partitions of which it has every entry that is not in the queue. */
+  /** The partitions of which the follower has every entry, apart from those still in the queue. */
   readonly linked = new Set<number>();
   readonly catchingUp = new Map<number, Backlog>();
-  /** The status with which it last refused a batch; OK once it has caught up. */
+  /** The status with which the follower last refused a batch; OK once it has caught up. */
   refusal: number = STATUS.OK;
-  /** The first round with an entry that it was not sent, until all its partitions are linked. */
+  /**
+   * The first round with an entry that the follower was not sent. The master resets it to infinity
+   * once all the follower's partitions are linked again.
+   */
   missedRound = Number.POSITIVE_INFINITY;
-  /** On the monotonic clock: no catch-up starts before. */
+  /** No catch-up starts before this time on the monotonic clock. */
   retryAtMs = 0;
   readonly #context: DurableContext;
   readonly #events: FollowerEvents;
-  /** Those that are linked, or will be when the end of their catch-up is acknowledged. */
+  /**
+   * The partitions whose new entries are queued: those that are linked, and those that will be once
+   * the end of their catch-up is acknowledged.
+   */
   readonly #streamed = new Set<number>();
   readonly #calls: { readonly message: Message; readonly callback: Callback }[] = [];
   #claim: number;
@@ -103,7 +117,7 @@ export class Follower {
     this.#claim = randomId(context.random);
   }
 
-  /** The round of the oldest entry that it has not acknowledged. */
+  /** The round of the oldest queued entry that the follower has not acknowledged, or infinity. */
   get awaitedRound(): number {
     return this.#queue[0]?.round ?? Number.POSITIVE_INFINITY;
   }
@@ -112,7 +126,10 @@ export class Follower {
     return !this.#streamed.has(partition) && !this.catchingUp.has(partition);
   }
 
-  /** Keeps earlier masters from appending, and asks for the positions. */
+  /**
+   * Claims the partitions, after which the follower refuses the entries of earlier masters. The
+   * result has its positions and its latest clears, and is undefined if the claim fails.
+   */
   claim(partitions: readonly number[]): Task<Batch | undefined> {
     const { cluster, version } = this.#context.view.topology as Topology;
     const body = field.encode(claimCodec, { cluster, version, partitions });
@@ -125,7 +142,7 @@ export class Follower {
     return suspend((resume) => this.#call(KIND.fetch, body, resume));
   }
 
-  /** Has it apply an early part of a collection, and returns the status. */
+  /** Has the follower apply an early part of an oversized collection, and returns the status. */
   sendEarlyPart(request: Uint8Array): Task<number> {
     const body = encodeBatch(batchOfEarlyPart(request));
     return suspend((resume) =>
@@ -137,12 +154,16 @@ export class Follower {
   }
 
   #noteRefusal(status: number): void {
-    // After BEHIND, the keys are compared, which is no failure.
+    // `refusal` is shown to operators, so it leaves out what the master resolves by itself: after
+    // BEHIND it compares the keys, and after UNAVAILABLE or NOT_MASTER it claims again.
     if (status === STATUS.OK || status === STATUS.BEHIND) return;
     if (status !== STATUS.UNAVAILABLE && status !== STATUS.NOT_MASTER) this.refusal = status;
   }
 
-  /** Takes the entries of one cut for the partitions that it owns. */
+  /**
+   * Takes the entries of one cut for the partitions that the follower owns. If its queue is already
+   * full, the follower is too slow for the stream, and is unlinked to catch up later.
+   */
   put(round: number, all: readonly Entry[]): void {
     const entries: Entry[] = [];
     this.#lastRound = round;
@@ -162,6 +183,7 @@ export class Follower {
     if (isFull) this.unlinkAll();
   }
 
+  /** Notes an entry that cannot be streamed, and adds it to the backlog of a running catch-up. */
   #keep(round: number, entry: Entry): void {
     this.missedRound = Math.min(this.missedRound, round);
     const backlog = this.catchingUp.get(entry.partition);
@@ -169,7 +191,9 @@ export class Follower {
     backlog.entries.push(entry);
     backlog.bytes += entry.bytes.length;
     if (backlog.bytes <= backlog.maxBytes) return;
-    // The other owners are a quorum, or nothing would be written. So the catch-up gives way.
+    // Writes are faster than the copy. Since they are being made, the other owners are a quorum,
+    // and nothing waits for this follower. So the catch-up starts again, and writes are not slowed
+    // down.
     this.#context.log.warn({ peer: this.id }, OUTRUN_MESSAGE);
     this.unlink(entry.partition);
     this.backOff();
@@ -180,7 +204,10 @@ export class Follower {
     this.#enqueue({ round: this.#lastRound + 1, entries, bytes: 0, onAck });
   }
 
-  /** Ends a catch-up with the entries that lead to this node's positions. */
+  /**
+   * Ends a catch-up by queuing the entries that bring the follower to this node's positions. The
+   * partitions are streamed from now on, and linked when those entries are acknowledged.
+   */
   link(partitions: readonly number[], entries: readonly Entry[]): void {
     for (const partition of partitions) {
       this.catchingUp.delete(partition);
@@ -194,7 +221,7 @@ export class Follower {
     });
   }
 
-  /** Also ends the catch-up that the partition is part of. */
+  /** Stops streaming a partition. If it is catching up, that whole catch-up ends. */
   unlink(partition: number): void {
     this.linked.delete(partition);
     this.#streamed.delete(partition);
@@ -208,7 +235,8 @@ export class Follower {
     this.linked.clear();
     this.#streamed.clear();
     this.catchingUp.clear();
-    // A batch that is still in transit must not be applied after the next claim.
+    // A new claim makes the follower refuse a batch that is still in transit. Otherwise that batch
+    // could change its positions after it has reported them.
     this.#claim = randomId(this.#context.random);
     this.#queue = [];
     this.#queuedBytes = 0;
@@ -232,7 +260,10 @@ export class Follower {
     return this.#deferral !== undefined;
   }
 
-  /** Delays the next batch, unless that is large already. */
+  /**
+   * Delays the next batch by up to `times` periods, unless it is large already. The delay ends
+   * after the current period if a request may need this follower, or if the quorum is late.
+   */
   defer(times = MAX_DEFERRALS): void {
     if (this.#queuedBytes >= PART_BYTES) return;
     this.#deferral ??= this.#context.timers.after(DEFERRAL_MS, () => {
@@ -303,7 +334,8 @@ export class Follower {
     const deadlineMs = clock.monotonicMs() + TIMEOUT_MS;
     const next = Math.min(offset + WINDOW_BYTES, message.body.length);
     let at = offset;
-    // If one of these is lost, the follower refuses the last part too.
+    // Only the last part's response is awaited. If an earlier part is lost, the follower sees a gap
+    // in the offsets, and refuses the last one too.
     for (; at + PART_BYTES < next; at += PART_BYTES)
       forwarder.request(member, partRequest(message, at), deadlineMs, ignore);
     forwarder.request(member, partRequest(message, at), deadlineMs, (response) => {

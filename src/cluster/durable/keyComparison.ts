@@ -1,13 +1,16 @@
 /**
- * Compares the durable keys of two stores, for owners whose logs do not connect. Each store offers
- * its keys to the other, whose core compares them. Only the keys that differ are looked at here.
+ * Compares the durable keys of two stores, so that a *target* can be made equal to a *source*. It
+ * is needed when the entries between their positions are no longer kept. Each store *offers* its
+ * keys with their versions to the other, whose core compares them. Only the keys that differ are
+ * looked at here. Each yields a record for the target, or is *surplus*, which needs a rollback:
  *
  *   a key that differs ─▶ its state in both stores ─┬ the target's is older ─▶ a record
  *                                                   ├ two values of one version ─▶ record, surplus
  *                                                   └ otherwise ─▶ surplus
  *
- * A page is a random sample. If the target lacks a whole one, the source sends all further records
- * without offering them.
+ * A walk returns keys in the order of their hashes, so each page is a random sample. If the target
+ * lacks all keys of a page, it probably lacks all others too. The source then sends its records
+ * without offering them first.
  */
 import { higherVersion } from '../../base/databases.js';
 import { sumOf } from '../../base/sum.js';
@@ -38,7 +41,10 @@ import { mergeRequest, peekFlags, tombstoneRequest } from '../replication/replic
 import type { DurableContext } from './context.js';
 import { createEntry, type Entry, isDamaged } from './partitionLogs.js';
 
-/** A key in a state that the source's may not replace. */
+/**
+ * A key whose state at the target a merge of the source's may not replace, because the target's
+ * `version` is at least as high.
+ */
 export interface Surplus {
   readonly key: Uint8Array;
   readonly version: bigint;
@@ -46,28 +52,31 @@ export interface Surplus {
 }
 
 export interface KeyComparisonOptions {
-  /** Node ids. */
+  /** The id of the node with the right keys. `target` is that of the node which is to get them. */
   readonly source: string;
   readonly target: string;
   readonly partitions: Pick<ReadonlySet<number>, 'has'>;
   /** Receives the records for the target. */
   readonly records: RecordBuffer;
-  /** Receives the keys for `copyAhead`, with the sizes of their items. */
+  /** Receives each oversized collection with its size. The caller copies it with `copyAhead`. */
   readonly onOversized: (key: Uint8Array, bytes: number) => void;
-  /** The source's keys before this cursor have been compared. */
+  /** Reports progress: the source's keys before this cursor have been compared. */
   readonly onCursor?: (cursor: bigint) => void;
-  /** Without it, the target keeps its surplus, and so gets the later state of each key. */
+  /**
+   * Rolls a key back. If undefined, the target keeps its surplus. The two copies are then merged,
+   * and each key ends in the later of its two states.
+   */
   readonly onSurplus: ((surplus: Surplus) => Task) | undefined;
-  /** Runs between the steps, and gets the size of the records that the last one has added. */
+  /** Runs after each step with the bytes of records that it has added, to send them or to pause. */
   readonly onStep: (bytes: number) => Task;
   readonly shouldContinue: () => boolean;
 }
 
-/** The size of the batches for a copy that is partial meanwhile. */
+/** The bytes of records after which a part is sent, if the target's copy may be partial. */
 export const COPY_PART_BYTES = 1024 * 1024;
-/** A page with fewer keys is no sample. */
+/** A page with fewer keys is too small a sample to conclude that the target lacks all keys. */
 const SAMPLE_KEYS = 64;
-/** The sizes in a batch have 32 bits. */
+/** The limit of a difference that is sent as one batch, whose size fields have 32 bits. */
 const MAX_BATCH_BYTES = 2 ** 31;
 
 interface KeyState {
@@ -78,7 +87,7 @@ interface KeyState {
   readonly evictionWatermark: bigint;
 }
 
-/** The result of a frame of offers. */
+/** The result of one frame of offers: how many keys it had, and those that differ. */
 interface Differences {
   readonly offered: number;
   readonly keys: readonly { offer: Uint8Array; source: KeyState; target: KeyState }[];
@@ -97,12 +106,15 @@ export function storeOf(
 }
 
 /**
- * A version cannot go down, so a rollback stores a key's state at this version, above `surplus`. An
- * item that has expired is listed one below its own.
+ * The version at which a rollback stores a key's state again, so that it wins over `surplus`. It
+ * adds 2 because a store reports an expired item with a version one below its real one.
  */
 export const versionAbove = (surplus: bigint): bigint => surplus + 2n;
 
-/** A tombstone that one store has evicted is not brought back. */
+/**
+ * Whether two states of a key need no copy. A tombstone also agrees with an absent key if the store
+ * without it may have evicted it, so that the comparison does not bring it back.
+ */
 function agree(a: KeyState, b: KeyState, offerStatus: number | undefined): boolean {
   if (a.isLive || b.isLive) {
     const isSameWrite = a.version === b.version && offerStatus !== OFFER.tied;
@@ -112,7 +124,10 @@ function agree(a: KeyState, b: KeyState, offerStatus: number | undefined): boole
   return newer.version <= (older.version || older.evictionWatermark);
 }
 
-/** A page with few durable keys is as much work for its store as a full one. */
+/**
+ * The bytes that a page counts in the transfer window. A page with few durable keys takes its store
+ * as much work as a full one, so it counts as at least `RANGE_BYTES`.
+ */
 const windowBytesOf = (frame: Uint8Array): number => Math.max(frame.length, RANGE_BYTES);
 
 function* offerTo(store: StoreLink, frame: Uint8Array): Task<Uint8Array> {
@@ -142,7 +157,10 @@ export class RecordBuffer {
     this.bytes += frame.length;
   }
 
-  /** Returns the entries that lead to these positions. The first has all records. */
+  /**
+   * Empties the buffer into one entry for each of these positions. The first entry carries the
+   * records of all partitions, which is safe because a batch is applied whole.
+   */
   takeEntries(positions: Iterable<readonly [number, Position]>): Entry[] {
     this.bytes = 0;
     return [...positions].map(([partition, position]) =>
@@ -150,7 +168,10 @@ export class RecordBuffer {
     );
   }
 
-  /** Like `takeEntries`, for a batch after which the target has only a part of those histories. */
+  /**
+   * Like `takeEntries`, for a batch that is only a part of the difference. Its positions mark the
+   * target's copy as partial, or as damaged in a merge, so that no takeover takes it for whole.
+   */
   takePart(positions: Iterable<readonly [number, Position]>): Entry[] {
     const partOf = (position: Position) =>
       isDamaged(position) ? position : inexact({ ...position, index: 0 }, CONDITION.partial);
@@ -159,17 +180,22 @@ export class RecordBuffer {
 }
 
 export interface CopyAheadOptions extends Pick<KeyComparisonOptions, 'source' | 'records'> {
-  /** For a rollback: a version above the source's. */
+  /** The lowest version that the copy may get. A rollback sets it above the target's version. */
   readonly minVersion?: bigint;
   /** Has the target apply an early part, and returns the status. */
   readonly send: (request: Uint8Array) => Task<number>;
-  /** Has the target apply the removal of its older value. Returns false if that has to stay. */
+  /**
+   * Called if the target lacks the memory for both values. Has it apply the `removal` of its older
+   * value, or returns false if that value has to stay.
+   */
   readonly makeRoom: (removal: Uint8Array) => Task<boolean>;
 }
 
 /**
- * Copies an oversized collection. Its early parts are invisible, so they go ahead of the batch, and
- * only the last one is added to the records. The target's older value stays if both fit.
+ * Copies an oversized collection, which fits in no record, in parts. The early parts only fill a
+ * draft that no command sees, so they can go ahead of the batch. The last part makes the draft the
+ * key's value, and is added to the records, so the key changes together with the others. Until then
+ * the target keeps its older value, if it has the memory for both.
  */
 export function* copyAhead(
   context: DurableContext,
@@ -220,7 +246,10 @@ export class KeyComparison {
     );
   }
 
-  /** Is interrupted if a store does not respond. */
+  /**
+   * Walks the source's keys and then, if surplus is rolled back, the target's. The task is
+   * interrupted if a store does not respond.
+   */
   *run(): Task {
     const { onCursor, onSurplus } = this.#options;
     yield* this.#walk(this.#source, this.#target, [OFFER.equal], onCursor);
@@ -240,7 +269,8 @@ export class KeyComparison {
       const frames: Uint8Array[] = [];
       let bytes = 0;
       let pages = 0;
-      // The steps of a comparison take round trips, so the pages of a window share them.
+      // Comparing a page takes several round trips. So a whole window of pages is read first, and
+      // those pages are compared together.
       do {
         const { kind, frame, cursor: next } = yield* reader.next();
         const offers = kind === 'records' ? yield* this.#addRecords(frame) : frame;
@@ -255,7 +285,10 @@ export class KeyComparison {
     } while (cursor !== 0n);
   }
 
-  /** A page of records has offers in place of large values. Returns a frame of those. */
+  /**
+   * Adds the records of a page to the buffer. In place of a large value such a page has only an
+   * offer. Those offers are returned as a frame, to be compared like any others.
+   */
   *#addRecords(frame: Uint8Array): Task<Uint8Array> {
     const runs: Uint8Array[] = [];
     const offers: Uint8Array[] = [];
@@ -270,7 +303,10 @@ export class KeyComparison {
     return offerFrame(offers);
   }
 
-  /** A link that is backed up refuses requests, so a frame that fails is tried again by itself. */
+  /**
+   * Compares the frames concurrently. A link with too much unsent data refuses requests, so each
+   * frame that has failed is tried once more, with no other under way.
+   */
   *#findAll(frames: readonly Uint8Array[], to: Side, skipped: number[]): Task<Differences[]> {
     const results: Differences[] = [];
     const find = (frame: Uint8Array) => this.#find(frame, to, skipped, results);
@@ -296,7 +332,10 @@ export class KeyComparison {
     results.push({ offered: answers.length, keys });
   }
 
-  /** Returns the number of keys that the target lacks. */
+  /**
+   * Fetches the source's records of the keys in which it is ahead, and reports the others as
+   * surplus. Two values of one version get both. Returns the number of keys fetched.
+   */
   *#resolve(keys: Differences['keys']): Task<number> {
     const { onSurplus } = this.#options;
     const missing: Uint8Array[] = [];

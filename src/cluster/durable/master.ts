@@ -3,7 +3,10 @@
  *
  *   a cut ─▶ one entry per partition ─▶ followers ─▶ a quorum has them ─▶ the round is committed
  *
- * All partitions share the committed round, so a request need not say which of them it has written.
+ * A *round* is a value of a counter that all threads of the node share, and that rises with each
+ * cut. A thread notes the round after a write, and replies once the committed round has passed it.
+ * There is one committed round for all partitions, so a request need not say which of them it has
+ * written. The price is that a partition without a quorum delays the replies of the others.
  */
 import { invariant } from '../../base/invariant.js';
 import { hasQuorum, type Quorum, type ReplicaSet } from '../../topology/replicaSets.js';
@@ -14,6 +17,7 @@ import type { CutReader } from './cutReader.js';
 import { Follower } from './follower.js';
 import { createEntry, type Entry } from './partitionLogs.js';
 
+/** An entry that no quorum has yet. */
 interface Uncommitted {
   readonly round: number;
   readonly partition: number;
@@ -23,26 +27,39 @@ interface Uncommitted {
    * it.
    */
   readonly set: ReplicaSet;
-  /** On the monotonic clock. */
+  /** When the entry was sent, on the monotonic clock. */
   readonly sinceMs: number;
 }
 
-/** A partition without a quorum holds up the others for this long, which allows for a demotion. */
+/**
+ * How long an entry may wait for its quorum, and so hold up the replies of other partitions. That
+ * is long enough for a failed owner to be demoted.
+ */
 const QUORUM_WAIT_MS = 4_000;
 
 export class Master {
+  /** The partitions that this node has taken over, with their replica sets. */
   readonly sets = new Map<number, ReplicaSet>();
-  /** Those of `sets` that take no more writes, and deliver the last under their old quorums. */
+  /**
+   * The partitions of `sets` that this node is giving up. They take no more writes, and their last
+   * entries are still delivered under their old quorums.
+   */
   readonly draining = new Set<number>();
   readonly followers = new Map<string, Follower>();
   /** The round of the latest cut. */
   cutRound = 0;
   readonly #context: DurableContext;
   readonly #onChange: () => void;
-  /** The sets from before the topology changes that not all threads may have yet. */
+  /**
+   * `sets` as it was before the latest topology changes, for as long as a thread may still route
+   * writes by the old topology. `release` drops it.
+   */
   #earlierSets: ReadonlyMap<number, ReplicaSet> | undefined;
   #uncommitted: Uncommitted[] = [];
-  /** By follower, the round from which writes meet the quorums of its promise. */
+  /**
+   * For each owner that a promise relies on, the round in which the promise was made. Later writes
+   * meet the promised quorum anyway, and the owner must have acknowledged the earlier ones.
+   */
   readonly #promises = new Map<string, number>();
 
   constructor(context: DurableContext, onChange: () => void) {
@@ -86,7 +103,10 @@ export class Master {
     for (const [partition, set] of sets) this.sets.set(partition, set);
   }
 
-  /** Gives up the draining partitions. */
+  /**
+   * Gives up the draining partitions. Requests whose entries in them have no quorum yet get an
+   * unknown outcome.
+   */
   release(): void {
     this.commit();
     this.#abandon((partition) => this.draining.has(partition));
@@ -114,12 +134,14 @@ export class Master {
     const isCut = reader.takeCut((partition, records) => {
       if (!this.sets.has(partition)) return this.discard(partition);
       const previous = logs.positionOf(partition);
-      // The core does not count the changes of a database for which this node lacks the quota.
+      // The index normally is the core's count of durable changes. But the core does not count
+      // those of a database for which this node lacks the quota, and the index must rise even then.
       const index = Math.max(logs.positions.indexOf(reader.sequence), previous.index + 1);
       entries.push(createEntry(partition, previous, { ...previous, index }, records));
     });
     if (!isCut) return false;
-    // The fan-out begins rounds too, so these writes may be of any round since the previous cut.
+    // The cache's fan-out begins rounds too, so these writes may be of any round since the previous
+    // cut. The entries get the earliest of those, so that none of them is committed too soon.
     if (entries.length > 0) this.#send(this.cutRound + 1, entries, clock.monotonicMs());
     logs.positions.replicatedIndex = logs.positions.indexOf(reader.sequence);
     this.cutRound = round;
@@ -144,7 +166,10 @@ export class Master {
     this.#resumeNeeded(entries);
   }
 
-  /** A follower that the quorum did not wait for is the slower one, and gets fewer batches. */
+  /**
+   * Commits what an acknowledgement allows. If the entries were committed already, the quorum did
+   * not need this follower. It is then the slower one, and is sent fewer and larger batches.
+   */
   readonly #onAck = (follower: Follower, round: number): void => {
     if (round < (this.#uncommitted[0]?.round ?? Number.POSITIVE_INFINITY)) {
       follower.defer();
@@ -153,6 +178,7 @@ export class Master {
     this.commit();
   };
 
+  /** Ends the deferral of the followers of each partition that has no quorum without them. */
   #resumeNeeded(waiting: readonly { readonly partition: number }[]): void {
     for (const { partition } of waiting) {
       const set = this.sets.get(partition) as ReplicaSet;
@@ -162,16 +188,23 @@ export class Master {
     }
   }
 
-  /** This node has written to a partition without being its master. */
+  /**
+   * Handles a write that this node has made to a partition without being its master. The write is
+   * not replicated, and its request gets an unknown outcome.
+   */
   discard(partition: number): void {
     const { logs, progress, random } = this.#context;
-    // The master's next batch fails, and the catch-up after it rolls the write back.
+    // A claim of this node's own makes the real master's next batch fail. That master then finds an
+    // inexact position, compares the keys, and rolls the write back.
     logs.claim([partition], randomId(random));
     logs.change(() => logs.markInexact(partition));
     progress.durable.markLost(progress.beginRound());
   }
 
-  /** Whether an owner has a partition's entries up to a round. With 0, whether it is linked. */
+  /**
+   * Whether an owner, which may be this node, has a partition's entries up to a round. Without a
+   * round, whether the owner is linked.
+   */
   has(id: string, partition: number, round = 0): boolean {
     const follower = this.followers.get(id);
     if (follower === undefined) return id === this.#context.view.self;
@@ -182,6 +215,7 @@ export class Master {
     return hasQuorum(set, (id) => this.has(id, partition, round));
   }
 
+  /** Advances the committed round to just before the oldest entry that still lacks a quorum. */
   commit(): void {
     const { progress } = this.#context;
     const waiting = this.#uncommitted;
@@ -198,7 +232,10 @@ export class Master {
     return oldest === undefined ? 0 : this.#context.clock.monotonicMs() - oldest.sinceMs;
   };
 
-  /** Fails the requests that wait for a partition without a quorum. Their writes stay. */
+  /**
+   * Stops waiting for the partitions that have had no quorum for `QUORUM_WAIT_MS`. The waiting
+   * requests get an unknown outcome, because their writes stay in the store and may yet be copied.
+   */
   abandonOverdue(): void {
     if (this.#waitMs() >= QUORUM_WAIT_MS) this.#abandon((partition) => !this.#hasQuorum(partition));
   }
@@ -218,7 +255,7 @@ export class Master {
     return false;
   }
 
-  /** One of `SERVES`. */
+  /** Which requests this node can serve for a partition, as a value of `SERVES`. */
   serves(partition: number): number {
     const set = this.sets.get(partition);
     if (set === undefined || this.draining.has(partition)) return SERVES.nothing;
@@ -248,7 +285,8 @@ export class Master {
       if (!lagging.has(follower)) follower.missedRound = Number.POSITIVE_INFINITY;
       const unlinked = lagging.get(follower)?.filter((it) => follower.isUnlinked(it)) ?? [];
       if (unlinked.length === 0) continue;
-      // A promise holds for as long as its topology, and writes may be waiting for this follower.
+      // A follower that a promise relies on has failed, so writes may be waiting for it. A promise
+      // cannot be withdrawn, but it ends with its topology version, so this node ends that.
       if (this.#promises.delete(id))
         propose({ kind: 'advance', version: view.topology?.version ?? 0 });
       if (!view.isAlive(id)) continue;
@@ -258,7 +296,10 @@ export class Master {
     return dueMs;
   }
 
-  /** The partitions that migrate to a follower must not enlarge the batch it gets as a holder. */
+  /**
+   * Starts one catch-up for the partitions that the follower already holds, and another for those
+   * that migrate to it. The first may have to fit in one batch, which the others must not enlarge.
+   */
   #startCatchUps(follower: Follower, partitions: readonly number[]): void {
     const isHeld = (it: number) => this.sets.get(it)?.holders.owners.includes(follower.id);
     for (const group of [partitions.filter(isHeld), partitions.filter((it) => !isHeld(it))])
@@ -272,9 +313,13 @@ export class Master {
   }
 
   /**
-   * Whether the next topology change may bring a `future` quorum into force, which relies on those
-   * `owners` to have all writes. This node may learn of that change late, so its writes meet that
-   * quorum too from now on.
+   * Promises that this node's writes also meet the `future` quorum of each set, which the next
+   * topology change would bring into force. This node may learn of that change late. Without the
+   * promise, it could meanwhile acknowledge a write that a takeover under the new quorum would
+   * miss.
+   *
+   * Returns whether the change may be proposed, which is once the future `owners` have all earlier
+   * writes. Callers poll until then.
    */
   promise(future: (set: ReplicaSet) => { owners: readonly string[]; quorum: Quorum }): boolean {
     const futures = new Map([...new Set(this.sets.values())].map((set) => [set, future(set)]));
@@ -294,7 +339,8 @@ export class Master {
       }
     }
     ids.delete(this.#context.view.self);
-    // Every poll during a migration asks again, and a change costs a pass over all partitions.
+    // Every poll during a migration repeats the promise, and `#onChange` costs a pass over all
+    // partitions. So it is called only if the promise is new.
     if (hasChanged) this.#onChange();
     return [...ids].every((id) => this.followerOf(id).awaitedRound > (this.#promises.get(id) ?? 0));
   }

@@ -33,7 +33,7 @@ const KEY_BYTES = 13;
 
 export interface Message {
   readonly kind: number;
-  /** A positive 31-bit number that the master has chosen for this owner. */
+  /** Identifies the master's current claim at this owner: a positive 31-bit number. */
   readonly claim: number;
   readonly body: Uint8Array;
 }
@@ -70,7 +70,7 @@ export const restorationCodec = field.struct({
   runId: field.hex64,
 });
 
-/** An owner applies all of it or nothing. */
+/** The body of most messages. An owner applies a batch as one unit, which no cut divides. */
 export interface Batch {
   /** Requests that belong to no position: clears, or an early part of a collection. */
   readonly preamble: Uint8Array;
@@ -83,14 +83,17 @@ export function encodeBatch({ preamble, entries }: Batch): Uint8Array {
   return Buffer.concat([header, preamble, ...entries.map(({ bytes }) => bytes)]);
 }
 
-/** Returns views, or undefined if the bytes are malformed. */
+/** Decodes a batch into views of `bytes`. Returns undefined if they are malformed. */
 export function decodeBatch(bytes: Uint8Array): Batch | undefined {
   const end = 4 + u32At(bytes, 0);
   const entries = end <= bytes.length ? decodeEntries(asBuffer(bytes.subarray(end))) : undefined;
   return entries && { preamble: bytes.subarray(4, end), entries };
 }
 
-/** The latest clears of the `databases`. None can be rolled back, so owners adopt each other's. */
+/**
+ * The requests that repeat this node's latest clear of each of the `databases`. A clear cannot be
+ * rolled back, so a master and its followers adopt each other's, whichever has missed one.
+ */
 export function clearRequests(versions: ClearVersions, databases: number): Uint8Array {
   const requests = databasesIn(databases).flatMap((database) => {
     const version = clearVersionOf(versions, database);

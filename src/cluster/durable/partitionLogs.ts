@@ -1,15 +1,17 @@
 /**
- * Each durable partition's claim and latest entries, shared by all threads, and the changes of its
- * position. As in Raft, two owners at the same position have the same keys. Only the positions
- * survive a restart (`persistence/wal/positionTable.ts`).
+ * Keeps each durable partition's claim and latest entries, in memory that all threads share, and
+ * advances its position. As in Raft, two owners at the same exact position have the same keys, so
+ * an owner that is a little behind needs only the entries since. Only the positions survive a
+ * restart (`persistence/wal/positionTable.ts`).
  *
  *   memory   0 bytes ever written to the ring u64 | 8 one row per partition | ring
  *   row      0 claim i32 | 4 address of the latest entry plus 1 f64, 0 = none
  *   ring     0 address of the partition's previous entry f64 | 8 entry
  *   entry    0 size u32 | 4 partition u32 | 8 previous position | 31 position | 54 records
  *
- * Only the master that made a partition's latest *claim* may append to it. While a thread applies
- * a batch, the complement of its lane takes the place of the claim, and locks the row.
+ * Only the master that made a partition's latest *claim* may append to it. Claims are positive.
+ * While a thread applies a batch, it replaces the claim with the bitwise complement of its lane's
+ * index. That is negative, so it locks the row against other claims and batches.
  */
 import { SLOTS } from '../../base/slot.js';
 import {
@@ -26,6 +28,7 @@ import type { Lane, StoreLane } from '../../store/lane.js';
 import { copyOfShared, copyShared } from '../../store/sharedMemoryCopy.js';
 import type { KeyRange } from '../../topology/topology.js';
 
+/** Whether a position identifies the copy's keys. An inexact one only orders it among others. */
 export const isExact = ({ author }: Position): boolean => author !== 0;
 
 /** Whether a copy has a history without gaps, and so no part of a transaction. */
@@ -43,8 +46,9 @@ export const comparePositions = (a: Position, b: Position): number =>
   a.term - b.term || a.index - b.index;
 
 /**
- * The writes to one partition between two cuts. If `previous` is not exact, the entry is the result
- * of a comparison of the keys, and applies anywhere.
+ * The writes to one partition between two cuts, which lead from `previous` to `position`. If
+ * `previous` is not exact, the entry comes from a comparison of the keys, and applies to a copy at
+ * any position.
  */
 export interface Entry {
   readonly partition: number;
@@ -66,7 +70,7 @@ const RING_AT = ROWS_AT + SLOTS * ROW_BYTES;
 const LINK_BYTES = 8;
 const NO_ENTRY = -1;
 
-/** `records` are MERGE requests. */
+/** Encodes an entry whose `records` are MERGE requests. */
 export function createEntry(
   partition: number,
   previous: Position,
@@ -92,7 +96,7 @@ function entryOf(bytes: Buffer): Entry {
   return { partition: u32At(bytes, PARTITION_AT), previous, position, bytes };
 }
 
-/** Returns views, or undefined if the bytes are malformed. */
+/** Decodes consecutive entries into views of `bytes`. Returns undefined if they are malformed. */
 export function decodeEntries(bytes: Buffer): Entry[] | undefined {
   const entries: Entry[] = [];
   for (let at = 0, size = 0; at < bytes.length; at += size) {
@@ -118,7 +122,10 @@ export class PartitionLogs {
   readonly #ringBytes: number;
   readonly #lock: number;
   readonly #lane: Pick<StoreLane, 'arenaLanes'>;
-  /** Its rows may be changed only within `change`, except by their master's entries. */
+  /**
+   * The partitions' positions. Change them only within `change`, so that the data log records them
+   * together with the keys. The exception is a master that appends its own entries.
+   */
   readonly positions: PositionTable;
 
   constructor(
@@ -143,7 +150,10 @@ export class PartitionLogs {
     return Atomics.load(this.#words, rowOf(partition) / 4);
   }
 
-  /** Voids the earlier claims. Fails while a batch is being applied to one of the partitions. */
+  /**
+   * Makes `claim` the latest claim to the partitions, which voids the earlier ones. Returns false
+   * if a batch is being applied to one of them.
+   */
   claim(partitions: readonly number[], claim: number): boolean {
     return partitions.every((it) => this.#replaceClaim(it, Math.max(0, this.#claimOf(it)), claim));
   }
@@ -194,15 +204,19 @@ export class PartitionLogs {
     this.#setLatest(partition, NO_ENTRY);
   }
 
-  /** Records that the keys may differ from the history, and at best what `CONDITION` is left. */
+  /**
+   * Records that a partition's keys may differ from those of its position, so that only a
+   * comparison can link it again. With `atBest`, its `CONDITION` is also lowered to at most that.
+   */
   markInexact(partition: number, atBest?: number): void {
     this.reset(partition, inexact(this.positionOf(partition), atBest));
   }
 
   /**
-   * Gives each range that a split has made the position of the range that had its keys. This voids
-   * the claims to those, since an earlier master's entries could still include the keys. Returns
-   * false if one of them is locked.
+   * Gives each range that a split has created an inexact copy of the position of its parent, the
+   * range that had its keys. This also voids the claims to the parents, because an earlier master's
+   * entries for them could still include those keys. Returns false if a parent is locked, or if
+   * another thread has just done the same.
    */
   inheritPositions(ranges: readonly KeyRange[], claim: number): boolean {
     const known = this.positions.ranges;
@@ -225,7 +239,10 @@ export class PartitionLogs {
     return isFirst;
   }
 
-  /** Records an entry that the store has applied. */
+  /**
+   * Moves a partition to the position of an entry that the store has applied, and keeps the entry
+   * in the ring. One that is very large, or comes from a comparison, is not kept.
+   */
   append({ partition, previous, position, bytes }: Entry): void {
     const link = this.#latestOf(partition);
     this.reset(partition, position);
@@ -235,7 +252,8 @@ export class PartitionLogs {
     this.#bytes.writeDoubleLE(link, at);
     copyShared(this.#bytes, at + LINK_BYTES, bytes);
     this.#setLatest(partition, address);
-    // This thread was preempted for a whole lap, and may have overwritten newer entries.
+    // If the ring has wrapped past this address meanwhile, the thread was preempted, and its copy
+    // may have overwritten newer entries. Advancing the end by a whole lap invalidates them all.
     if (!this.#isIntact(address)) Atomics.add(this.#end, 0, BigInt(this.#ringBytes));
   }
 
@@ -258,7 +276,8 @@ export class PartitionLogs {
     while (isExact(position) && comparePositions(reached, position) > 0 && address !== NO_ENTRY) {
       const at = RING_AT + (address % this.#ringBytes);
       const end = at + LINK_BYTES + u32At(this.#bytes, at + LINK_BYTES);
-      // Another thread may overwrite the size or the entry while they are read.
+      // Another thread may overwrite the size or the entry while they are read, so the address is
+      // checked after each read, as with a sequence lock.
       const copy = this.#isIntact(address) ? copyOfShared(this.#bytes, at, end) : undefined;
       if (copy === undefined || !this.#isIntact(address)) return undefined;
       const entry = entryOf(copy.subarray(LINK_BYTES));

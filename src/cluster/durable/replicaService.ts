@@ -1,4 +1,7 @@
-/** Serves the messages of the masters of durable partitions (`messages.ts`), on any thread. */
+/**
+ * The follower's side of durable replication: serves a master's claims, fetches and batches
+ * (`messages.ts`), on whichever thread has its link.
+ */
 import * as field from '../../base/fieldCodec.js';
 import { tryDecode } from '../../base/fields.js';
 import { invariant } from '../../base/invariant.js';
@@ -52,7 +55,11 @@ export interface ReplicaServiceDeps extends Pick<NodeContext, 'view' | 'progress
 
 type Respond = (status: number, batch?: Batch) => void;
 
-/** A follower may join the stream in the middle of a series of parts, and refuses only the last. */
+/**
+ * The status of the first record of a batch that the store has refused, if any. In the stream,
+ * NOT_FOUND is ignored: a follower that was linked in the middle of a collection's parts lacks the
+ * draft for the early ones. It refuses the last part with another status, which does count.
+ */
 function firstRefusal(responses: Uint8Array, isStream: boolean): number | undefined {
   for (let at = 0; at < responses.length; at += u32At(responses, at)) {
     const status = responses[at + RESPONSE_STATUS_AT];
@@ -78,7 +85,8 @@ function advance(logs: PartitionLogs, entries: readonly Entry[]): number {
       continue;
     }
     invariant(!isExact(own), "an entry's previous position is unknown, or is this store's");
-    // The partition has ceased to be durable here, and its last master is still delivering.
+    // An empty position means that the partition has ceased to be durable on this node, while its
+    // last master is still delivering. There is nothing to track.
     if (logs.positions.isEmpty(partition)) continue;
     logs.reset(partition, inexact(position, own.condition));
     status = STATUS.BEHIND;
@@ -103,12 +111,14 @@ export function applyEntries(
   const beforeEnd = (responses: Uint8Array): void => {
     const refusal = firstRefusal(responses, entries.length > 0);
     result = refusal ?? advance(logs, entries);
-    // The store has applied the other records, and so perhaps a part of a transaction.
+    // If one record was refused, the store has still applied the others, and so perhaps a part of a
+    // transaction. The copies are then no longer whole.
     for (const it of refusal === undefined ? [] : partitions)
       if (!isDamaged(logs.positionOf(it))) logs.markInexact(it, CONDITION.partial);
   };
   const finish = (status: number): void => {
-    // Nothing was applied. The same entries would fail again, so the keys must be compared.
+    // BEHIND means that the store lacks a value which the batch builds on, and has applied nothing.
+    // The same entries would fail again, so inexact positions make the master compare the keys.
     if (status === STATUS.BEHIND)
       logs.change(() => {
         for (const partition of partitions) logs.markInexact(partition);
@@ -130,14 +140,18 @@ export function* applyLocally(
   if (status !== STATUS.OK) interrupt();
 }
 
-/** Makes a claim under this topology. Fails while a batch is being applied. */
+/**
+ * Claims the partitions on this node, once the ranges of this topology have positions. Returns
+ * false while a batch is being applied to one of them.
+ */
 export function claimAll(
   logs: PartitionLogs,
   { target }: Topology,
   partitions: readonly number[],
   claim: number,
 ): boolean {
-  // A claim of nothing only asks whether this node has settled, and must not stop a delivery.
+  // A claim without partitions only asks whether this node has settled. It must void no claim,
+  // because the previous master may still be delivering.
   if (partitions.length === 0) return true;
   return logs.inheritPositions(target.ranges, claim) && logs.claim(partitions, claim);
 }
@@ -189,7 +203,10 @@ export class ReplicaService implements Service {
     else respond(STATUS.BAD_REQUEST);
   }
 
-  /** Only a master of this node's latest topology may claim, so a deposed one cannot return. */
+  /**
+   * Accepts a claim, and responds with this node's positions. The sender must have the topology
+   * version in which this node has settled, so a deposed master cannot claim its partitions back.
+   */
   #claim(claim: number, body: Uint8Array, respond: Respond): void {
     const { view, progress, store } = this.#deps;
     const request = tryDecode(() => field.decode(claimCodec, body));
@@ -207,7 +224,8 @@ export class ReplicaService implements Service {
     const entries = (isClaimed ? partitions : []).map((partition) =>
       createEntry(partition, UNKNOWN, this.#logs.positionOf(partition)),
     );
-    // The main thread may have installed another topology in between.
+    // The version is checked again, because the main thread may have installed another topology
+    // while this thread made the claim.
     if (!isClaimed || !isCurrent()) respond(STATUS.UNAVAILABLE);
     else
       respond(STATUS.OK, { preamble: clearRequests(store.clearVersions, view.durable), entries });

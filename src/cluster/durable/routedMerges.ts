@@ -1,4 +1,7 @@
-/** Keeps a resync from a remote cluster from writing to durable databases past their masters. */
+/**
+ * A resync from a remote cluster merges keys straight into the local store. In a durable database
+ * only the master may write, so there these merges have to be routed to it.
+ */
 
 import { FrameCall } from '../../pipeline/localClient.js';
 import type { Pipeline } from '../../pipeline/pipeline.js';

@@ -1,13 +1,14 @@
 /**
  * How a node becomes the master of durable partitions, as in the view change of Viewstamped
- * Replication. It claims them at their holders, which then acknowledge nothing more of the previous
- * master, and answer with their positions.
+ * Replication. It claims them at their *holders*, the owners that have the data. Those then
+ * acknowledge nothing more from the previous master, and answer with their positions.
  *
  *   enough answers (`mayTakeOver`) ─▶ adopt the latest history ─▶ log an empty entry of a new term
  *
- * The history comes as the entries that this node lacks or, if their source no longer has them, by
- * a comparison of the keys. Either is applied as one batch, so that this node's copy stays whole if
- * the takeover fails, unless a huge collection does not fit beside its older value.
+ * The node with the latest history is the *source*. This node fetches the entries that it lacks
+ * from there or, if the source no longer has them, compares the keys. It applies the result as one
+ * batch, so that its own copy stays whole if the takeover fails halfway. The exception is an
+ * oversized collection that does not fit into memory beside its older value.
  *
  * If the latest history is only in damaged copies, none of them can replace the others: each may
  * lack any key. This node then merges all copies, and keeps the highest version of each key.
@@ -62,12 +63,21 @@ export interface TakeoverOptions {
   readonly onTakenOver: (sets: ReadonlyMap<number, ReplicaSet>) => void;
 }
 
-/** The positions of one partition, by the id of the holder. This node's comes first. */
+/**
+ * The positions of one partition, by the id of the holder. This node's comes first, so that it wins
+ * a tie in `latestOf`, and nothing is fetched.
+ */
 type Answers = Map<string, Position>;
 
-/** Each topology version has terms of its own, since its master may restart within it. */
+/**
+ * The number of terms that are reserved for each topology version. A version needs several, because
+ * its master may restart and take over again within it.
+ */
 const TERMS_PER_VERSION = 2 ** 20;
-/** With enough answers, the others are awaited for this long. They may spare a comparison. */
+/**
+ * How long a takeover that has enough answers still waits for the others. With one more answer it
+ * may be able to do without a source whose keys it would otherwise have to compare.
+ */
 const LAST_ANSWERS_MS = 100;
 const LOST_QUORUM_MESSAGE =
   'a quorum of the owners of durable partitions has lost data; acknowledged writes may be missing';
@@ -124,7 +134,10 @@ export class Takeover {
     this.#options.onTakenOver(decided);
   }
 
-  /** Whether a partition has a history, and the owners that have lost data were a quorum. */
+  /**
+   * Whether acknowledged writes may be gone, which is worth a warning: the partition has a history,
+   * and the owners whose copies are not complete are enough to have been a write's whole quorum.
+   */
   #mayHaveLostWrites(partition: number, { holders }: ReplicaSet): boolean {
     const answers = [...(this.#answers.get(partition) as Answers)];
     const lost = answers.filter(
@@ -180,7 +193,10 @@ export class Takeover {
     onReply(view.self);
   }
 
-  /** By partition, the latest damaged copy if it may be the only one with a write. */
+  /**
+   * Finds the partitions whose copies must be merged, because a damaged copy may be the only one
+   * with an acknowledged write. Returns the position of the latest damaged copy of each.
+   */
   #latestDamaged(sets: ReadonlyMap<number, ReplicaSet>): Map<number, Position> {
     const positions = new Map<number, Position>();
     for (const [partition, { holders }] of sets) {
@@ -194,7 +210,10 @@ export class Takeover {
     return positions;
   }
 
-  /** This node's copy counts as damaged until its term begins, so a later takeover merges again. */
+  /**
+   * Merges the copy of each node that has answered into this node's. The result counts as damaged
+   * until the new term begins, so if this takeover is interrupted, the next one merges again.
+   */
   *#merge(positions: ReadonlyMap<number, Position>): Task {
     for (const id of this.answered) {
       const held = new Map([...positions].filter(([it]) => this.#answers.get(it)?.has(id)));
@@ -203,8 +222,10 @@ export class Takeover {
   }
 
   /**
-   * Adopts the latest histories. One that takes a comparison is skipped if the other answers
-   * are enough, because its further writes were then never acknowledged. Returns those partitions.
+   * Adopts the latest history of each partition. If that would take a comparison of the keys, and
+   * the other answers are enough without its source, the source's answer is dropped instead: the
+   * writes that only it has were never acknowledged. Returns the partitions for which that
+   * happened, and which need another source.
    */
   *#adopt(partitions: readonly number[]): Task<number[]> {
     const { view, logs } = this.#context;
@@ -269,9 +290,11 @@ export class Takeover {
       const options = { ...copy, minVersion, send, makeRoom };
       yield* copyAhead(this.#context, options, Buffer.from(name, 'latin1'));
     }
-    // The claim shows that the source has neither restarted nor changed during the walk.
+    // A fetch succeeds only while this node's claim is the latest at the source. So it shows that
+    // the source has neither restarted nor taken another master's entries during the comparison.
     yield* this.#fetch(source, partitions);
-    // After a rollback, this node has versions that the source lacks.
+    // After a rollback, this node has versions that the source lacks. The two copies then differ,
+    // and must not have the same exact position.
     if (rolledBack > 0)
       for (const [it, position] of positions) positions.set(it, inexact(position));
     yield* this.#apply({ preamble: NO_BYTES, entries: copy.records.takeEntries(positions) });
@@ -279,8 +302,9 @@ export class Takeover {
   }
 
   /**
-   * No other node may learn of the term before this node's log has it. After a restart, this node
-   * could otherwise choose a lower one, and a follower's unused term would outrank its writes.
+   * Begins the new term with an empty entry, and waits until the data log has it. No other node may
+   * learn of the term before that. Otherwise this node could restart and choose a lower term, and a
+   * follower that has the unused higher one would outrank the writes that are acknowledged later.
    */
   *#beginTerm(partitions: readonly number[]): Task {
     const { logs, view, pipeline, afterCut } = this.#context;
@@ -290,12 +314,14 @@ export class Takeover {
     const entries = partitions.map((partition) => {
       const own = logs.positionOf(partition);
       invariant(own.term < this.#term, 'a takeover begins a higher term');
-      // The copies of a database that was a cache until now may differ.
+      // The copies of a database that has just become durable may differ. An unknown previous
+      // position makes the followers compare their keys.
       return createEntry(partition, own.databases === databases ? own : UNKNOWN, complete);
     });
     yield* this.#apply({ preamble: NO_BYTES, entries });
     if ((yield* suspend<number>((done) => pipeline.whenLogged(done))) !== STATUS.OK) interrupt();
-    // The records that this node has applied must not become entries of its own.
+    // The records that the takeover has applied are still in the feeds. A cut must pass them before
+    // this node counts as the master, or it would send them out as new entries.
     yield* suspend(afterCut);
     if (!this.#options.shouldContinue()) interrupt();
   }
@@ -307,7 +333,10 @@ export class Takeover {
     return yield* suspend<number>((done) => applyEntries(pipeline, logs, this.#claim, batch, done));
   }
 
-  /** This node's copy ceases to be whole, but the source has all its acknowledged writes. */
+  /**
+   * Removes this node's older value of a collection that does not fit beside the new one. Its copy
+   * is then partial, which loses nothing, because the source has all its acknowledged writes.
+   */
   *#makeRoom(
     records: RecordBuffer,
     positions: ReadonlyMap<number, Position>,
@@ -328,7 +357,10 @@ export class Takeover {
 interface Copy {
   readonly source: string;
   readonly records: RecordBuffer;
-  /** The collections that follow it, by `toLatin1`, with their least versions. */
+  /**
+   * The oversized collections, which are copied after the comparison. Maps `toLatin1(key)` to the
+   * lowest version that the copy may get, which is 0 unless it is a rollback.
+   */
   readonly oversized: Map<string, bigint>;
 }
 

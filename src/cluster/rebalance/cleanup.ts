@@ -58,13 +58,16 @@ const DEFAULT_DELAY_MS = 60_000;
 const REPEAT_MS = 600_000;
 /** Nothing waits for a cleanup pass, so it pauses after each page. */
 const PAGE_PAUSE_MS = 4;
-/** Keys are handed over one by one, which is rare: at most this many at once, then a pause. */
+/** An owner rarely lacks a key, so such keys are sent singly: this many, and then a pause. */
 const HAND_OVER_KEYS = 64;
 const HAND_OVER_PAUSE_MS = 10;
-/** Limited, because an owner may refuse a key for good, for example under a quota. */
+/** The most hand-over passes. An owner may refuse a key for good, for example under a quota. */
 const HAND_OVER_PASSES = 8;
 const HAND_OVER_RETRY_MS = 1_000;
-/** Longer, because an owner may be down for a long time, and each pass scans all keys. */
+/**
+ * The delay after a pass in which an owner did not answer. It is longer, because that owner may be
+ * down for a long time, and each pass scans all keys.
+ */
 const UNANSWERED_RETRY_MS = 5_000;
 
 /** Schedules and runs the cleanup passes of one node. */
@@ -137,7 +140,7 @@ export class Cleanup {
     }
     const complete = yield* this.#runPass('cleanup');
     if (complete) this.#cleanCount = changeCount;
-    // Repeat: a node with an older topology may have sent more keys in the meantime.
+    // Even a complete pass is repeated, because a node with an older topology may send more keys.
     this.#dueMs = clock.monotonicMs() + (complete ? REPEAT_MS : this.#delayMs);
     const items = this.stats.dropped - before;
     if (items > 0) log.info({ items, complete }, 'cleanup finished');
@@ -148,7 +151,8 @@ export class Cleanup {
     const before = this.stats.kept;
     const complete = yield* this.#runPass('hand-over');
     if (!this.#mayRun()) return;
-    // Such a pass does not count: this node may have the only copy, and the owner may return.
+    // A pass in which no owner answered about a key does not count towards `HAND_OVER_PASSES`: this
+    // node may have the only copy, and the owner may return.
     if (!complete && this.#hasUnansweredKey) {
       this.#handOverState.dueMs = clock.monotonicMs() + UNANSWERED_RETRY_MS;
       return;
@@ -190,11 +194,12 @@ export class Cleanup {
     if (keys > 0) this.#hasUnansweredKey = true;
   }
 
-  /** Passes the offers on, with one batch for each owner. */
+  /** Offers the keys of one page of the walk to their owners, with one batch for each owner. */
   *#cleanPage(frame: Uint8Array): Task {
     if (!this.#mayRun()) interrupt();
     const byOwner = new Map<Member, Uint8Array[]>();
-    // Their masters have consented to the end of the migration, so the owners have these.
+    // Durable keys are dropped without an offer. Their masters consented to the end of the
+    // migration only once the new owners had them.
     const durable: Uint8Array[] = [];
     for (const offer of requestsOf(frame)) {
       const key = keyOf(offer);
@@ -247,7 +252,8 @@ export class Cleanup {
     const replica = response && decodeReplicaResponse('', response);
     if (replica?.version === undefined) return false;
     const change = mergeRequest(key, replica, clock.nowMs());
-    // An owner passes no merge on, and the others would otherwise wait for the next repair.
+    // The item goes to all live owners, because an owner does not replicate a merge that it
+    // receives. The others would lack the item until the next repair.
     const owners = view.route(key).filter(({ id }) => id !== view.self && view.isAlive(id));
     if (!view.hasPrimaries) {
       const copy = { key, item: replica, source: sendLocal, nowMs: clock.nowMs() };

@@ -1,7 +1,8 @@
 /**
- * How a node gives up its roles, and how it gets back in sync. It proposes both changes itself; the
- * controller demotes only the members that cannot (`reconcile.ts`). `roleState.ts` makes the
- * decisions, and this class supplies its facts and timers.
+ * How a node gives up its roles by being *demoted*, and how it is *restored* to be in sync again.
+ * It proposes both topology changes itself; the controller demotes only the members that cannot
+ * (`reconcile.ts`). `roleState.ts` makes the decisions, and this class supplies the facts and the
+ * timers. A node is *unfit* if its clock is wrong, or if it may lack writes.
  *
  *   stopping, or unfit ─▶ run no more writes as a master ─▶ deliver the others ─▶ demoted
  *   stopping, under multi-master ─▶ tell the others ─▶ demoted ─▶ deliver its writes
@@ -63,7 +64,10 @@ export interface FailoverDeps
 const TICK_MS = { steppingDown: 10, rejoining: 50, idle: 500 };
 /** The pause between catch-up attempts. */
 const RETRY_DELAY_MS = 1_000;
-/** In a slower hand-over the successors are behind, and further writes would keep them so. */
+/**
+ * How long a stopping node may go on writing as a master (`servesUntilDemoted`). If the hand-over
+ * takes longer, its successors are behind, and further writes would keep them from catching up.
+ */
 const SERVING_MS = 300;
 
 export const NO_HANDOVER_MESSAGE =
@@ -71,7 +75,10 @@ export const NO_HANDOVER_MESSAGE =
 const HANDOVER_TIMEOUT_MESSAGE =
   'the hand-over exceeded --drain-timeout; requests may fail until the failover';
 
-/** Whether catch-up progress stays valid: the change at most put other members back in sync. */
+/**
+ * Whether a catch-up's progress stays valid across a topology change. It does if the change has
+ * moved no key and demoted no member, and so has at most restored other members.
+ */
 function preservesCatchUp(before: Topology | undefined, after: Topology | undefined): boolean {
   if (before === undefined || before.cluster !== after?.cluster) return false;
   if (before.epoch === after.epoch) return true;
@@ -89,9 +96,9 @@ function preservesCatchUp(before: Topology | undefined, after: Topology | undefi
 export class Failover {
   readonly waits: WaitReporter;
   readonly #deps: FailoverDeps;
-  /** See `RoleFacts`. */
+  /** The wait of the catch-up under a strategy with primaries; undefined once it is complete. */
   #streamWait: Wait | undefined = { waitsFor: 'threads' };
-  /** Whether it has caught up at least once since it started. */
+  /** Whether this node has caught up at least once since it started. */
   #hasEverCaughtUp = false;
   #catchingUp = false;
   /** Incremented when the catch-up in progress becomes invalid. */
@@ -100,6 +107,7 @@ export class Failover {
   #steppingDownSinceMs: number | undefined;
   /** The topology in which this node has last proposed a change. */
   #proposedIn: Topology | undefined;
+  /** Caches `#ownGroups` for the current topology. */
   #groups: readonly (readonly Member[])[] | undefined;
   #isStopping = false;
   /** Called when a stopping node has handed its keys over, or cannot. */
@@ -211,7 +219,8 @@ export class Failover {
         isDemoted || !view.hasRejoined ? TICK_MS.rejoining : alignedDelayMs(clock, TICK_MS.idle),
       );
     const step = nextStep(facts, stepsDown ? forMs : undefined);
-    // A node without peers has no ticks that would end its wait, and says why it has no cluster.
+    // A node without peers reports no wait. It has no further tick that would end the report, and
+    // its status already says why it has no cluster.
     this.waits.record(view.hasPeers ? step : { phase: step.phase });
     if (step.phase === 'catchingUp' && view.isMember && topology) {
       if (waitBeforeCatchUp(facts) !== undefined) this.#invalidateCatchUp();
@@ -227,7 +236,8 @@ export class Failover {
   #propose({ id, demoted }: NonNullable<Step['proposal']>): void {
     const { view, propose } = this.#deps;
     const { topology } = view;
-    // A proposal is retried for as long as it takes, and its reason may have passed by then.
+    // An isolated node proposes nothing. A proposal is retried until a majority decides it, and by
+    // then its reason may have passed. For the same reason, one proposal per topology is enough.
     if (topology === undefined || topology === this.#proposedIn || view.isIsolated) return;
     if (view.isInSync(id) !== demoted) return;
     this.#proposedIn = topology;
@@ -244,7 +254,8 @@ export class Failover {
   #startCatchUp({ version }: Topology): void {
     const { view, clock, log, minThreadVersion } = this.#deps;
     if (this.#catchingUp || clock.monotonicMs() < this.#retryAtMs) return;
-    // A thread on an older topology could still accept writes behind the rollback scan.
+    // A thread on an older topology could still accept a write to a key that the rollback has
+    // already passed, and that write would never be rolled back.
     if (minThreadVersion() < version) return;
     const sources = catchUpSources(this.#facts());
     const peer = sources.find((id) => !view.isAlive(id));

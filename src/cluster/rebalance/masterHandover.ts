@@ -1,6 +1,8 @@
 /**
- * Confirms a node's view, so that no two nodes update a key concurrently, and none continues from
- * an old value (`topology/masters.ts`). After each change, a node polls the live members:
+ * The hand-over of keys between masters. A node may not act as the master of keys that it has
+ * gained until its view of the cluster is *confirmed* (`topology/masters.ts`). Otherwise two nodes
+ * could update a key concurrently, or the new master could continue from an old value. So after
+ * each change, a node polls the live members until it has these answers:
  *
  *   each in-sync member   "all my threads use that topology, and you have my earlier writes"
  *   each stopping one     the same, and so each live one that the controller has just demoted
@@ -9,8 +11,9 @@
  * The node then serves the keys that it has gained. A member that does not respond is demoted by a
  * further change, and so is no longer waited for.
  *
- * The polls also carry the `ReplicaState` flags, and go on while a peer is impaired or has no link.
- * See docs/adr/0070-masters-hand-their-keys-over.md.
+ * Each change of the topology, of the live peers or of `MasterState` begins a *generation* of the
+ * view. The polls also carry the `ReplicaState` flags, and so they go on after the confirmation
+ * while a peer is catching up or has no link. See docs/adr/0070-masters-hand-their-keys-over.md.
  */
 import { isDeepStrictEqual } from 'node:util';
 import * as field from '../../base/fieldCodec.js';
@@ -51,7 +54,7 @@ const statusCodec = field.struct({
   instanceId: field.hex64,
   /** The sender's Unix time in ms. */
   timeMs: field.count,
-  /** A sum of `FLAG`. */
+  /** The bits of `FLAG` that hold for the sender. */
   flags: field.u8,
   /** The sender's `ReplicaState` flags. */
   state: field.u8,
@@ -77,9 +80,16 @@ const FLAG = {
 } as const;
 
 const RPC_TIMEOUT_MS = 500;
-/** Polls slow down as a hand-over ages, and start slower with more members, who all poll all. */
+/**
+ * The interval between polls grows with the age of a hand-over. It also starts longer in a larger
+ * cluster, because every member polls every other.
+ */
 const POLL_MS = { min: 4, perMember: 2, perAgeMs: 0.25, max: 500 };
-/** The view settles without a member that does not agree, or agrees but does not serve its keys. */
+/**
+ * The view is *settled* once all peers serve their keys, which a stopping node waits for. These are
+ * the longest waits for a peer that has not answered under this topology, and for one that has, but
+ * does not serve yet.
+ */
 const SETTLE_TIMEOUT_MS = { silent: 2_000, agreeing: 10_000 };
 
 export function encodeHandoverStatus(status: HandoverStatus): Uint8Array {
@@ -102,7 +112,10 @@ export class MasterHandover {
   #topology: Topology | undefined;
   #peers: readonly string[] = [];
   #changedMs = 0;
-  /** Counts the generations that may move a role, each of which ends all agreements. */
+  /**
+   * Counts the generations that may move a role. Each of those empties `#agreed`, and a response to
+   * a poll from before it is not counted.
+   */
   #roleChanges = 0;
   /** The latest status of each live peer. */
   readonly #reports = new Map<string, HandoverStatus>();
@@ -111,7 +124,10 @@ export class MasterHandover {
   /** This node's `ReplicaState` flags as each peer is known to have them. */
   readonly #announced = new Map<string, number>();
   readonly #polling = new Set<string>();
-  /** When each live member was demoted without stepping down, until its writes are here. */
+  /**
+   * The *deposed* masters, which were demoted while alive and without stepping down, and when that
+   * happened. One stays here until its writes have arrived, or a repair is to fetch them.
+   */
   readonly #deposedMs = new Map<string, number>();
   #own = { isStopping: false, isSteppingDown: false };
   #wait: Wait | undefined;
@@ -137,7 +153,7 @@ export class MasterHandover {
     this.#timer?.cancel();
   }
 
-  /** Tells this node's threads and its peers; see `MasterState`. */
+  /** Tells this node's threads and its peers whether it is stopping or stepping down. */
   setOwnState(isStopping: boolean, isSteppingDown: boolean): void {
     this.#own = { isStopping, isSteppingDown };
     this.refresh();
@@ -148,7 +164,8 @@ export class MasterHandover {
     const { view, clock } = this.#deps;
     const { topology, livePeerIds: peers } = view;
     if (topology === undefined) return;
-    // A node that has left counts as alive, and another may join under its name.
+    // The report of a node that is no longer a peer is dropped. Otherwise it would be taken for
+    // that of another node that joins under the same name.
     for (const id of this.#reports.keys()) if (!peers.includes(id)) this.#reports.delete(id);
     const { isStopping, isSteppingDown } = this.#own;
     const stopping = peers.filter((id) => this.#hasReported(id, FLAG.stopping));
@@ -165,7 +182,8 @@ export class MasterHandover {
     this.#topology = topology;
     this.#peers = peers;
     this.#changedMs = clock.monotonicMs();
-    // A death alone moves no role. If it ended all agreements, all would poll all after each one.
+    // A death alone moves no role, so the answers of the other peers stay valid. If it voided them,
+    // every member would poll every other again after each death.
     for (const id of this.#agreed.keys())
       if (!hasSameRoles || !view.isAlive(id)) this.#agreed.delete(id);
     view.setMasterState(state, view.generation + 1);
@@ -185,7 +203,10 @@ export class MasterHandover {
     }
   }
 
-  /** Asks for a repair when a deposed master has not delivered its writes, and will not. */
+  /**
+   * Stops waiting for a deposed master that has delivered its writes, or will not. If it is alive
+   * and still has them, this asks for a repair that fetches them.
+   */
   #checkDeposed(): void {
     const { view, clock, catchUpGate } = this.#deps;
     for (const [id, sinceMs] of this.#deposedMs) {
@@ -202,7 +223,11 @@ export class MasterHandover {
     return this.#has(id, FLAG.applied) && links.isBroken(id, view.self);
   }
 
-  /** Whether a member has stopped writing, and has delivered to all that it can, but not here. */
+  /**
+   * Whether the writes of a deposed master can be fetched from other members now. That is so if its
+   * link to this node is broken, while the members that it does reach already serve their keys, and
+   * so have received those writes.
+   */
   #mayFetchWritesOf(id: string): boolean {
     const { view, links } = this.#deps;
     if (!this.#cannotDeliver(id)) return false;
@@ -229,7 +254,10 @@ export class MasterHandover {
     return hasTopology && this.#hasReported(id, FLAG.connected);
   }
 
-  /** Why the view was not confirmed at the last attempt, which has side effects. */
+  /**
+   * Why the view was not confirmed at the last attempt. The result is stored and not computed here,
+   * because the checks have side effects.
+   */
   get wait(): Wait | undefined {
     return this.#wait;
   }
@@ -269,8 +297,9 @@ export class MasterHandover {
     let flags = this.#own.isStopping ? FLAG.stopping : 0;
     if (this.#isApplied) flags |= FLAG.applied;
     if (this.#own.isSteppingDown) flags |= FLAG.steppingDown;
-    // This node goes on writing the keys of a member that it bypasses. And a demoted primary has
-    // discarded its undelivered writes, which are many if its link was broken.
+    // In two cases this node must not report its writes as delivered. It goes on writing the keys
+    // of a member that it bypasses. And as a demoted primary it has discarded its undelivered
+    // writes, of which there are many if its link to that member was broken.
     const isBehind =
       view.bypassed.includes(id) || (view.mayHaveDiverged && links.isBroken(view.self, id));
     if (!isBehind && this.hasDeliveredTo(id)) flags |= FLAG.delivered;
@@ -285,7 +314,10 @@ export class MasterHandover {
     return encodeHandoverStatus({ cluster, version, instanceId, timeMs, flags, state });
   }
 
-  /** Returns nothing for a sender in no cluster or in another. */
+  /**
+   * Records a peer's status, from a request or a response, and returns it. Returns undefined if it
+   * is malformed, or if the sender is not in this node's cluster.
+   */
   #receive(id: string, body: Uint8Array | undefined): HandoverStatus | undefined {
     const { view, progress } = this.#deps;
     const status = body && decodeHandoverStatus(body);
@@ -299,7 +331,10 @@ export class MasterHandover {
     return status;
   }
 
-  /** Messages can overtake each other, and a member's stop must not be forgotten. */
+  /**
+   * Whether a status was sent before the one in which its sender announced that it is stopping.
+   * Messages can overtake each other, and such a late one must not undo the announcement.
+   */
   #precedesStop(id: string, { version, timeMs, flags }: HandoverStatus): boolean {
     const known = this.#reports.get(id);
     if (known === undefined || (known.flags & ~flags & FLAG.stopping) === 0) return false;
@@ -318,8 +353,9 @@ export class MasterHandover {
       if (status === undefined || changes !== this.#roleChanges) return;
       this.#announced.set(id, flags);
       if (status.version === view.topology?.version) this.#agreed.set(id, status.flags);
-      // Its disk keeps this member on an old topology, under which it may still grant leases. But
-      // it executes no writes until it has saved the new one.
+      // This member cannot save the new topology, and stays on an old one. It executes no writes
+      // until it has saved that, so its answer counts. But it may still grant leases under the old
+      // topology, so its word that its grants have ended does not.
       else if (hasOldTopologyFlag(status.state))
         this.#agreed.set(id, status.flags & ~FLAG.grantsEnded);
       this.#advance();

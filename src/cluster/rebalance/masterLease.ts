@@ -31,16 +31,23 @@ export interface MasterLeaseDeps
   readonly hasLostState: (id: string) => boolean;
   /** Gives the store the Unix time in ms at which the lease ends; 0 if there is none. */
   readonly setEnd: (endMs: number) => void;
-  /** `state` may have changed. */
+  /** Called whenever `MasterLease.state` may have changed. */
   readonly onChange: () => void;
 }
 
-/** No node is declared dead sooner, whatever its peers' settings, so this delays no failover. */
+/**
+ * The length of a lease equals the lowest allowed `--failure-timeout`. No node is declared dead
+ * sooner, whatever its peers' settings, so waiting for a lease to end delays no failover.
+ */
 export const LEASE_MS = FAILURE_TIMEOUT_MS;
 const RENEW_MS = 500;
 /** A member that has not answered this many requests is overloaded, and gets no further one. */
 const PENDING_MAX = LEASE_MS / RENEW_MS;
-/** Renewal periods after which a node counts as stalled. Less than a request's default timeout. */
+/**
+ * After this many renewal periods without being able to act as a master, a node counts as
+ * *stalled*. That is less than a request's default timeout, so waiting requests can still be
+ * served.
+ */
 const STALLED_TICKS = 6;
 
 export const leaseRequestCodec = field.struct({
@@ -57,7 +64,10 @@ export const leaseResponseCodec = field.oneOf([
 ] as const);
 type LeaseResponse = field.ValueOf<typeof leaseResponseCodec>;
 
-/** One instant on both clocks. Durations need the first, and versions come from the second. */
+/**
+ * One instant on both clocks. Durations are measured on the monotonic clock, which does not jump.
+ * The wall clock is needed too, because the versions of writes come from it.
+ */
 interface Instant {
   readonly monotonicMs: number;
   readonly unixMs: number;
@@ -66,10 +76,11 @@ interface Instant {
 interface Grant {
   /** The topology in which the holder was in sync. */
   readonly version: number;
-  /** On this node's monotonic clock and on the holder's wall clock. */
+  /** When the grant began, on this node's monotonic clock and on the holder's wall clock. */
   readonly start: Instant;
 }
 
+/** One attempt to renew the lease. If a majority grants it, the lease runs from `start`. */
 interface Round {
   readonly start: Instant;
   readonly term: number;
@@ -121,12 +132,14 @@ export class MasterLease {
 
   get state(): Pick<MasterState, 'bypassed' | 'isIsolated' | 'unreachable' | 'isStalled'> {
     const { view, progress, config, links } = this.#deps;
-    // Ticks are counted instead of time, because a pause of this process says nothing of its peers.
+    // Renewal periods are counted instead of time. If this process was paused, much time has passed
+    // without an answer, but that says nothing about its peers.
     const isUnanswered = this.#unansweredTicks * RENEW_MS >= config.failureTimeoutMs;
     const broken = view.peerIds.filter((id) => links.isBroken(view.self, id));
     const lacksLinks = view.isMajority((id) => broken.includes(id));
-    // Until such a node is demoted, the fault may be that of all, as with a wrong MTU everywhere.
-    // No other path would then be better, and small requests may still pass.
+    // A node whose links to a majority are broken keeps using them until it is demoted. Until then,
+    // all nodes may have the same fault, as with a wrong MTU everywhere. No other path would then
+    // be better, and small requests may still pass.
     const unreachable = lacksLinks && !view.isDemoted ? [] : broken;
     const isIsolated =
       (lacksLinks && view.isDemoted) ||
@@ -148,13 +161,13 @@ export class MasterLease {
   get mayActAlone(): boolean {
     const { view, config } = this.#deps;
     if (config.onLostMajority === 'continue' && !view.hasPrimaries) return true;
-    // A demoted node knows that the other one has newer data.
+    // One of two members may, unless it is demoted: it then knows that the other has newer data.
     return this.#voters.length === 2 && !view.isDemoted;
   }
 
   get actsAlone(): boolean {
     const { view, progress } = this.#deps;
-    // At first, gossip may not have found the members that are alive.
+    // Just after the start, members may only seem to be missing, because gossip has not found them.
     if (!this.mayActAlone || progress.replicaState.isStarting) return false;
     return view.isMember && !view.isMajority((id) => !this.#isMissing(id));
   }
@@ -183,17 +196,22 @@ export class MasterLease {
 
   // The holder.
 
-  /** Call at the start, and when the node's cluster becomes or ceases to be unconfirmed. */
+  /**
+   * Begins a round of renewal. A timer and changes of the view call this. Also call it at the
+   * start, and when the node learns, or begins to doubt, which cluster it belongs to.
+   */
   renew(): void {
     const { view, timers, onChange } = this.#deps;
     if (this.#isStopped) return;
     if (view.topology?.cluster !== this.#cluster) this.#enterCluster();
     this.#updateBypassed();
     if (!this.#isEligible) {
-      // The threads of a stopping node serve until they learn of its demotion, which is final.
+      // A stopping node keeps the rest of its lease, so that its threads can serve until they learn
+      // of its demotion. That is safe because this process will not be restored.
       if (!view.isStopping(view.self)) this.#giveUp();
     }
-    // A sole member was a majority until now, and the node that joins it cannot grant yet.
+    // A node that acts alone grants itself the lease. So does, one last time, a node that was the
+    // sole member: it was a majority until now, and the node that joins cannot grant yet.
     else if (this.actsAlone || this.#wasSoleMember) this.#start = this.#now();
     this.#wasSoleMember = !view.hasPeers;
     this.#startRound();
@@ -207,7 +225,8 @@ export class MasterLease {
     this.#cluster = topology?.cluster;
     this.#wasSoleMember = false;
     this.#giveUp();
-    // An earlier process of this node may have granted leases just before it ended.
+    // An earlier process of this node may have granted leases just before it ended. Grants are not
+    // saved, so this one assumes a running grant to every peer.
     for (const id of peerIds) this.#grants.set(id, { version: 0, start: this.#now() });
   }
 
@@ -238,7 +257,9 @@ export class MasterLease {
       return;
     }
     const behind = this.#bypassed.filter((id) => id !== view.self && view.isInSync(id));
-    // If the others are a majority, it may have been this node that was away.
+    // The members that were bypassed lack this node's writes, and stay bypassed until they are
+    // demoted. But if they are a majority, or have demoted this node, it may be this node that was
+    // away and is behind, so it stops bypassing them.
     const mayBeBehind = view.isDemoted || view.isMajority((id) => behind.includes(id));
     this.#bypassed = mayBeBehind ? [] : behind;
   }
@@ -273,7 +294,8 @@ export class MasterLease {
     const { responders, grantors, start } = round;
     responders.add(from);
     if (response === 'granted') grantors.add(from);
-    // That node has acted alone for longer than this one, and keeps this one's keys.
+    // The responder has acted alone for longer than this node, and has taken over this node's keys.
+    // So this node bypasses itself, and leaves those keys to the responder.
     if (response === 'bypassed' && this.actsAlone && !this.#bypassed.includes(from))
       this.#bypassed = [...new Set([...this.#bypassed, view.self])];
     if (!view.isMajority((id) => responders.has(id))) return;
@@ -308,14 +330,17 @@ export class MasterLease {
     if (this.#bypassed.includes(id)) return 'bypassed';
     const isInSync = request.version > topology.version || view.isInSync(id);
     if (request.timeMs === 0 || !isInSync) return 'refused';
-    // Requests can overtake each other.
+    // Requests can overtake each other, and a late one must not lower the grant's version.
     const version = Math.max(request.version, this.#grants.get(id)?.version ?? 0);
     const start = { monotonicMs: clock.monotonicMs(), unixMs: request.timeMs };
     this.#grants.set(id, { version, start });
     return 'granted';
   }
 
-  /** Ends a grant early, because all threads of its holder use topology `version`. */
+  /**
+   * Ends the grant to a demoted member early. The member has reported that all its threads use
+   * topology `version`, in which it is demoted, so it no longer writes under that grant.
+   */
   release(id: string, version: number): void {
     const { view } = this.#deps;
     if (version !== view.topology?.version || view.isInSync(id)) return;
@@ -323,15 +348,17 @@ export class MasterLease {
   }
 
   /**
-   * Whether this node's grants to deposed masters have ended for a successor whose clock shows the
-   * Unix time `timeMs`. If that clock is behind, its writes would lose against their last ones.
+   * Whether this node's grants to demoted or bypassed members have ended, for a successor whose
+   * wall clock shows `timeMs`. A grant must have ended on that clock too. Otherwise the successor's
+   * first writes could get lower versions than the holder's last ones, and lose against them.
    */
   haveGrantsEnded(timeMs: number): boolean {
     const { view, clock, progress } = this.#deps;
     for (const [id, { start }] of this.#grants) {
       if (view.isInSync(id) && !this.#bypassed.includes(id)) continue;
       const endedForMs = clock.monotonicMs() - start.monotonicMs - LEASE_MS;
-      // Two accepted clocks differ by at most twice the limit.
+      // Two clocks within `--max-skew` of the median differ by at most twice that. After so long,
+      // the grant has ended on the clock of every possible successor.
       if (endedForMs > 2 * progress.maxSkewMs) this.#grants.delete(id);
       else if (endedForMs < 0 || timeMs < start.unixMs + LEASE_MS) return false;
     }

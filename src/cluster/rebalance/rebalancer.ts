@@ -63,7 +63,11 @@ export interface RebalancerDeps extends Pick<NodeContext, 'clock' | 'timers' | '
 const TICK_MS = 200;
 const RETRY_DELAY_MS = 2_000;
 const RPC_TIMEOUT_MS = 2_000;
-/** A check is mostly work for its source, and trees that are built together differ least. */
+/**
+ * The most streams at a time. Only checks run concurrently: streams of partitions that another
+ * source has already brought. A check is mostly work for its source, and hash trees that are built
+ * at the same time differ least, so fewer keys are compared.
+ */
 const MAX_STREAMS = 2;
 const COMPLETE = 1 << 0;
 const RECOVERING = 1 << 1;
@@ -218,7 +222,8 @@ export class Rebalancer {
       return;
     }
     const migrations = migrationsOf(topology);
-    // The streams so far have skipped a database that may have ceased to be durable.
+    // The durable databases are part of this key, because streams skip them. If one ceases to be
+    // durable, the completed streams lack its keys, and must be repeated.
     const leaving = [topology.cluster, durable, ownershipKey(topology.previous)].join();
     const previousPlan =
       isConsecutive && leaving === this.#previousOwnership ? this.#plan : undefined;
@@ -287,7 +292,10 @@ export class Rebalancer {
     return isMember ? 'down' : 'gone';
   }
 
-  /** A stream that brings partitions starts alone, so that no partition is sent twice. */
+  /**
+   * Starts the streams that are due. One that brings new partitions starts only while no other
+   * runs, so that two sources do not both send the same partition. Checks may join it.
+   */
   #startStreams(): void {
     const streaming = this.#streaming;
     const mayStart = (source: string): boolean =>
@@ -306,7 +314,8 @@ export class Rebalancer {
     const cursorKey = `${task.source} ${boot}`;
     const isSourceUp = (): boolean =>
       view.isAlive(task.source) && this.#reports.get(task.source)?.bootId === boot;
-    // The copies of an owner that stays are current, and no leftovers.
+    // Keys that this node has of a partition which it is newly given may be stale leftovers from an
+    // earlier ownership. That is not so if it has been an owner throughout.
     const isHeld = (it: Partition): boolean =>
       it.kind === 'range' ? view.holds(it.from) : isAmong(view.holdersOf(it.slot), view.self);
     const fresh = task.partitions.filter((it) => !this.#started.has(keyOf(it)) && !isHeld(it));

@@ -57,7 +57,7 @@ export interface RoleFacts extends Pick<NodeContext, 'view' | 'progress'> {
   readonly isStopping: boolean;
   /** The distinct lists of owners that include this node. */
   ownGroups(): readonly (readonly Member[])[];
-  /** See `MasterLease`, like the next two. */
+  /** This and the next two are `mayActAlone`, `actsAlone` and `wait` of `MasterLease`. */
   readonly mayActAlone: boolean;
   readonly actsAlone: boolean;
   readonly leaseWait: Wait | undefined;
@@ -72,14 +72,16 @@ export interface RoleFacts extends Pick<NodeContext, 'view' | 'progress'> {
   hasRepairedFrom(id: string): boolean;
   /** Whether this node may have lost acknowledged writes that node `id` still has. */
   mayBeMissingWritesFrom(id: string): boolean;
-  /** See `MasterHandover`, like the next two. */
+  /** Whether a peer could take over keys now. */
   canSucceed(id: string): boolean;
+  /** Whether a peer has this node's earlier writes and knows its state. Asking sends them. */
   hasHandedOverTo(id: string): boolean;
+  /** Whether a peer has this node's topology, and is connected to it. */
   isReachedBy(id: string): boolean;
-  /** See `LinkMonitor`, like the next. */
+  /** This and `isBroken` are the state of the TCP links between members, from `LinkMonitor`. */
   reaches(id: string): boolean;
   isBroken(from: string, to: string): boolean;
-  /** See `DurableReplication.hasCaughtUp`. */
+  /** Whether the durable masters consent to a restoration (`DurableReplication.hasCaughtUp`). */
   hasDurableWrites(): boolean;
 }
 
@@ -102,10 +104,16 @@ export interface ConfirmationFacts {
   haveGrantsEnded(id: string): boolean;
 }
 
-/** Neither side of a hand-over waits longer for a leaving master's writes, since keys wait too. */
+/**
+ * The longest that either side of a hand-over waits for the delivery of a leaving master's writes.
+ * It is limited because the requests for that master's keys wait meanwhile.
+ */
 export const DELIVERY_TIMEOUT_MS = 10_000;
 
-/** A node steps down if the writes of a former master take longer to fetch from its replicas. */
+/**
+ * A node steps down if it takes longer than this to fetch a former master's writes from the other
+ * owners. Its keys have no master meanwhile, and one of those owners can serve them at once.
+ */
 const SLOW_REPAIR_MS = 2_000;
 
 /** A wait for the first of `ids` for which `isUnmet` holds. */
@@ -125,8 +133,9 @@ export function confirmationWait(facts: ConfirmationFacts): Wait | undefined {
   const ownWait = facts.ownDataWait();
   if (ownWait !== undefined) return ownWait;
   if (!haveGrantsEnded(view.self)) return { waitsFor: 'grants', peer: view.self };
-  // Both ends of a broken link can be in sync (`unreachable.ts`). Neither needs the other's writes
-  // to take over the keys of a third member.
+  // Both ends of a broken link can stay in sync (`unreachable.ts`), and then cannot deliver to each
+  // other. This node does without such a peer's writes if it gains keys only from demoted members,
+  // because the peer was not the master of those keys.
   const isExcused = (id: string): boolean =>
     facts.cannotDeliver(id) && view.isInSync(id) && view.gainsOnlyFromDemoted;
   const stopping =
@@ -149,17 +158,21 @@ export function ownDataWait(facts: RoleFacts): Wait | undefined {
   return waitForFirst('repair', [...facts.missedMs.keys()], () => true) ?? lostWrites(facts);
 }
 
-/** Whether a node that is in sync in the topology lacks writes for longer than keys should wait. */
+/**
+ * Whether this node lacks writes although the topology has it in sync, and fetching them takes too
+ * long to let the requests for its keys wait. It should then step down.
+ */
 function lacksWrites(facts: RoleFacts): boolean {
   const isSlow = ([id, forMs]: readonly [string, number]): boolean =>
     facts.view.isInSync(id) && forMs >= SLOW_REPAIR_MS;
   return [...facts.missedMs].some(isSlow) || lostWrites(facts) !== undefined;
 }
 
-/** The repair that a node needs after its start. */
+/** The repair that this node needs after its start, before it may be a master; if any. */
 function lostWrites(facts: RoleFacts): Wait | undefined {
   const { view, progress, hasRepairedFrom, mayBeMissingWritesFrom } = facts;
-  // A node that restarts before it is declared dead is still in sync, whatever it has lost.
+  // A node that restarts before it is declared dead is still in sync in the topology, whatever it
+  // has lost. So it checks for itself, until it has been confirmed or has caught up once.
   if (view.hasRejoined || facts.hasEverCaughtUp) return undefined;
   const mayBeBypassed =
     facts.mayActAlone && !view.hasPrimaries && progress.replicaState.awaitsFirstRepair;
@@ -177,7 +190,8 @@ export function shouldStepDown(facts: RoleFacts): boolean {
   if (!isStopping && !progress.isSkewExceeded && !lacksWrites(facts)) return false;
   const canVote = (id: string): boolean => view.isAlive(id) && !progress.isReadOnly(id, view.self);
   if (view.isIsolated || !canVote(view.self) || !view.isMajority(canVote)) return false;
-  // The successors would lose their majority at once, and this node is best left in sync.
+  // If a majority is stopping or gone, the successors could get no lease. A demotion would then
+  // gain nothing, and this node would have to catch up after its restart.
   const isGone = (id: string): boolean =>
     id === view.self || !view.isAlive(id) || view.isStopping(id);
   if (isStopping && view.isMajority(isGone)) return false;
@@ -185,8 +199,10 @@ export function shouldStepDown(facts: RoleFacts): boolean {
 }
 
 /**
- * Successors wait for the writes of a stopping member, so its keys need not wait for consensus.
- * But with primaries and in durable databases, they reject those of a demoted one.
+ * Whether a stopping node may go on writing as a master while its demotion is being decided, so
+ * that no request waits for consensus. That is safe under multi-master, where the successors wait
+ * for its last writes. With primaries and in durable databases, they would reject the writes of a
+ * demoted node, so it has to stop writing first.
  */
 export function servesUntilDemoted(facts: RoleFacts): boolean {
   const { view, progress } = facts;
@@ -194,7 +210,10 @@ export function servesUntilDemoted(facts: RoleFacts): boolean {
   return !lacksWrites(facts);
 }
 
-/** `steppingDownMs` is the time for which `shouldStepDown` has held; undefined if it does not. */
+/**
+ * Decides the node's phase, its wait and its proposal. `steppingDownMs` is the time for which
+ * `shouldStepDown` has held, or undefined if it does not hold.
+ */
 export function nextStep(facts: RoleFacts, steppingDownMs: number | undefined): Step {
   const { view } = facts;
   const [bypassed] = view.bypassed;
@@ -210,19 +229,24 @@ function inSyncStep({ view, confirmationWait, leaseWait }: RoleFacts): Step {
   return { phase: 'takingOver', wait: confirmationWait };
 }
 
-/** The successors must have this node's writes so far, and know whether it is stopping. */
+/**
+ * Proposes this node's demotion once its successors have its writes so far and know whether it is
+ * stopping, or after `DELIVERY_TIMEOUT_MS`.
+ */
 function stepDown({ view, hasHandedOverTo }: RoleFacts, forMs: number): Step {
   const phase = 'steppingDown';
   const successors = forMs < DELIVERY_TIMEOUT_MS ? view.inSyncPeerIds : [];
-  // Asking about a successor also starts the delivery to it, so none is skipped.
+  // Asking about a successor also starts the delivery to it. So this uses `filter`, which asks
+  // about all of them, and not `find`.
   const [peer] = successors.filter((id) => view.isAlive(id) && !hasHandedOverTo(id));
   if (peer !== undefined) return { phase, wait: { waitsFor: 'delivery', peer } };
   return { phase, wait: { waitsFor: 'consensus' }, proposal: { id: view.self, demoted: true } };
 }
 
 /**
- * The members to which a demoted node needs working links: those in sync. But if some of its keys
- * have no other master, as with one copy, those with which it shares no keys must not keep it out.
+ * The members to which a demoted node needs working links before it is restored: normally all that
+ * are in sync. But some of its keys may have no other master, as with one copy, and are unavailable
+ * until it is restored. Then only the members with which it shares keys count.
  */
 function neededPeers({ view, ownGroups }: RoleFacts): string[] {
   const isNeeded = ownGroups().some((owners) => owners.every(({ demoted }) => demoted));
@@ -248,7 +272,8 @@ function rejoin(facts: RoleFacts): Step {
     waitBeforeCatchUp(facts) ?? (view.hasPrimaries ? facts.streamWait : repairWait(facts));
   if (wait !== undefined) return { phase: 'catchingUp', wait };
   const phase = 'awaitingRestoration';
-  // Otherwise its keys would have no master: it could not confirm its view.
+  // The node must be connected to these peers in both directions first. Otherwise it could not
+  // confirm its view after the restoration, and its keys would have no master.
   const peers = neededPeers(facts);
   const unconnected =
     waitForFirst('connection', peers, (id) => !facts.isReachedBy(id)) ??
@@ -258,7 +283,11 @@ function rejoin(facts: RoleFacts): Step {
   return { phase, wait: { waitsFor: 'consensus' }, proposal: { id: view.self, demoted: false } };
 }
 
-/** Keys without an in-sync owner wait for their last master, unless that has been removed. */
+/**
+ * Under multi-master: the owner from which a demoted node has yet to repair, if any. It needs each
+ * live owner that it can reach. It also needs the owners that were in sync last, even if they are
+ * down, because they may have the only copy of a write; but not those that have been removed.
+ */
 function repairWait(facts: RoleFacts): Wait | undefined {
   const { view, progress, hasRepairedFrom, isBroken, ownGroups } = facts;
   if (progress.replicaState.isGraceExceeded) return { waitsFor: 'comparison' };

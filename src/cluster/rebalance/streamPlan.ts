@@ -131,7 +131,10 @@ export class StreamPlan {
     );
   }
 
-  /** Whether other sources have brought all partitions of this one, which is only checked. */
+  /**
+   * Whether a stream from `source` would be only a *check*: other sources have already brought all
+   * its partitions, so it compares them and transfers little.
+   */
   isCheck(source: string): boolean {
     return this.#missingFrom(source).every(({ streamed }) => streamed.size > 0);
   }

@@ -3,8 +3,9 @@
  *
  *   `beginUnsharding` ─▶ each member refuses writes, and then looks for a key ─▶ `endUnsharding`
  *
- * So a racing write is either refused, or found, which leaves the databases sharded. The controller
- * collects the votes, and its successor starts again. A member that does not respond may have keys.
+ * A write that races with the change is therefore either refused, or found by the search, in which
+ * case the databases stay sharded. The controller collects the votes; if it fails, the next one
+ * collects them again. A member that does not respond may have keys, and counts as a vote against.
  */
 import { ConditionalTimer } from '../../base/conditionalTimer.js';
 import { databasesIn } from '../../base/databases.js';
@@ -35,12 +36,13 @@ export interface UnshardingDeps
 type Question = ClusterMethods['isEmpty']['args'];
 
 const POLL_MS = 20;
-/** Enough for a walk over tens of millions of keys. */
+/** How long a member may take to vote, which is enough to walk tens of millions of keys. */
 export const VOTE_TIMEOUT_MS = 15_000;
 
 export class Unsharding {
   readonly #deps: UnshardingDeps;
   readonly #timer: ConditionalTimer;
+  /** The mask of the databases in which this node refuses writes. */
   #readOnly = 0;
   /** The last topology for which this node has collected votes. */
   #polled: Topology | undefined;
@@ -59,14 +61,20 @@ export class Unsharding {
     this.#timer.stop();
   }
 
-  /** A node that restarts after its vote must not take a write, so no thread may be earlier. */
+  /**
+   * Makes the databases read-only before any thread gets the topology. Otherwise a node that voted
+   * "empty" and then restarted could accept a write to them.
+   */
   beforeTopology({ target }: Topology): void {
     if (target.unsharding === undefined) return;
     this.#setReadOnly(this.#readOnly | target.unsharding);
     this.#timer.resume();
   }
 
-  /** Resolves to the reason why a mask of databases may have keys, or to undefined. */
+  /**
+   * Asks all members whether the `databases`, a mask, are empty. Resolves to undefined if they are,
+   * and otherwise to the reason why they may have keys.
+   */
   async checkEmpty(topology: Topology, databases: number): Promise<string | undefined> {
     const { view, rpc } = this.#deps;
     const ids = membersOf(topology).map(({ id }) => id);
@@ -115,7 +123,7 @@ export class Unsharding {
     return isSettled && minThreadVersion() >= version;
   }
 
-  /** Resolves to undefined if this node cannot tell. */
+  /** Resolves to whether the databases are empty on this node, or undefined if it cannot tell. */
   #vote(question: Question): Promise<boolean | undefined> {
     return new Promise((resolve) =>
       runTask(attempt(this.#search(question, resolve)), () => resolve(undefined)),
@@ -130,14 +138,17 @@ export class Unsharding {
       view.topology?.cluster === cluster &&
       this.#isInUse(version) &&
       this.#readOnly === (view.topology?.target.unsharding ?? 0) &&
-      // A delete in the log of a key's old slot must not follow a write in that of its new one.
+      // Unsharding moves a durable key to another partition, whose entries have no order with those
+      // of the old one. So the old entries must be delivered first, or a late delete among them
+      // could follow a new write of the key.
       ((databases & view.durable) === 0 || replicator.durable?.hasDeliveredEarlierTerms === true) &&
       !controller().metadata.hasUnsavedTopology;
     while (!isReady()) {
       if (!hasTime()) return;
       yield* pause(timers, POLL_MS);
     }
-    // The counters include expired and cleared keys until they are swept.
+    // Counters of 0 prove that the databases are empty. Higher ones prove nothing, because they
+    // include expired and cleared keys until those are swept, so the keys are then walked.
     const counts = store.stats().databases;
     if (databasesIn(databases).every((it) => counts[it]?.keys === 0)) return vote(true);
     for (let cursor = 0n; hasTime(); ) {

@@ -2,7 +2,7 @@
 import type { NodeContext } from '../replication/nodeContext.js';
 import { type Phase, type Step, WAIT_REASONS, type Wait } from './roleState.js';
 
-/** A hand-over or a failover takes less than this. */
+/** A wait is reported after this time, which a normal hand-over or failover does not reach. */
 const LASTING_MS = 3_000;
 
 const CONSEQUENCES: Readonly<Record<Phase, string>> = {
@@ -14,7 +14,7 @@ const CONSEQUENCES: Readonly<Record<Phase, string>> = {
 };
 
 export interface LastingWait extends Wait {
-  /** The time since the node last waited for nothing. The reason may have changed meanwhile. */
+  /** How long the node has waited without a break, perhaps for several reasons in turn. */
   readonly forMs: number;
 }
 
