@@ -17,7 +17,7 @@
  *
  * A peer's request is never forwarded again, because two nodes with different topologies could
  * bounce it between them. On a single node, frames pass through without being parsed.
- * `docs/internals/cluster.md` ("Order of requests") lists all places where a request can wait.
+ * `docs/internals/requests.md` ("Order of requests") lists all places where a request can wait.
  */
 
 import { copyInto } from '../../base/byteRanges.js';
