@@ -22,9 +22,11 @@ export interface LocalReadsDeps extends Pick<NodeContext, 'view' | 'progress' | 
 
 /** No read misses a write of a working master that is older than this. */
 export const MAX_STALENESS_MS = 2_000;
-/** A check is repeated after this time, or after the shorter one if a read has needed it. */
+/** A check is repeated after this time, or after the shorter one if reads have needed it. */
 const RECHECK_MS = 500;
 const MIN_RECHECK_MS = 50;
+/** A check costs about as much as forwarding this many reads, so fewer do not bring it forward. */
+const READS_PER_CHECK = 8;
 
 /** This thread's checks of the copies that `holder` has of the keys of `master`. */
 class Copy {
@@ -36,6 +38,8 @@ class Copy {
   confirmedMs = Number.NEGATIVE_INFINITY;
   checkedMs = Number.NEGATIVE_INFINITY;
   isChecking = false;
+  /** The reads since the start of the last check that this copy could not serve. */
+  refusedReads = 0;
 
   constructor(master: Member, holder: Member) {
     this.master = master;
@@ -71,7 +75,8 @@ export class LocalReads {
     const isUsable =
       this.#nowMs - copy.confirmedMs < MAX_STALENESS_MS &&
       !this.#deps.progress.forwardedWrites.hasWriteAfter(slot, copy.interval);
-    const isDue = this.#nowMs - copy.checkedMs >= (isUsable ? RECHECK_MS : MIN_RECHECK_MS);
+    const isNeeded = !isUsable && ++copy.refusedReads >= READS_PER_CHECK;
+    const isDue = this.#nowMs - copy.checkedMs >= (isNeeded ? MIN_RECHECK_MS : RECHECK_MS);
     if (isDue && !copy.isChecking) this.#check(copy);
     return isUsable ? copy.holder : undefined;
   }
@@ -125,6 +130,7 @@ export class LocalReads {
     const interval = progress.forwardedWrites.endIntervalOfSlots(startMs);
     copy.isChecking = true;
     copy.checkedMs = startMs;
+    copy.refusedReads = 0;
     const finish = (hasAll: boolean): void => {
       copy.isChecking = false;
       if (!hasAll) return;
