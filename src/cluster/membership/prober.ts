@@ -12,6 +12,7 @@
  * node is the unhealthy one. Both timeouts scale with its `Awareness` score or its `Overload`,
  * whichever is greater, and with `--failure-timeout`.
  */
+import { alignedDelayMs } from '../../base/alignedTimers.js';
 import type { Random } from '../../base/random.js';
 import type { Runtime } from '../../base/runtime.js';
 import type { Timer } from '../../base/timers.js';
@@ -122,7 +123,7 @@ export class Prober {
     const target = this.#next();
     if (target === undefined) return;
     const factor = memberList.others().length <= FEW_MEMBERS ? 2 : 1;
-    this.#schedule(awareness.scaleTimeout(factor * PROBE_INTERVAL_MS));
+    this.#schedule(alignedDelayMs(clock, awareness.scaleTimeout(factor * PROBE_INTERVAL_MS)));
     this.#probe(target);
   }
 
