@@ -177,7 +177,7 @@ export class Replicator {
     this.#fanOut = new FanOut({
       remotes: this.remotes,
       feeds: this.#feeds,
-      arenas: store.arenas.length,
+      sorters: store.arenas.map((arena) => arena.openFeedSorter()),
       view,
       progress,
       clock,

@@ -68,6 +68,7 @@ export class FeedReader {
   /** The whole arena. Keys and values are views into it, valid until `release`. */
   readonly memory: Uint8Array<SharedArrayBuffer>;
   readonly view: DataView;
+  readonly lane: number;
   kind: RecordKind = 'clear';
   /** Value type and encoding, as on the wire. */
   encoding = 0;
@@ -109,6 +110,7 @@ export class FeedReader {
     const { functions } = core;
     this.memory = new Uint8Array(memory.buffer);
     this.view = new DataView(memory.buffer);
+    this.lane = lane;
     this.#words = new Uint32Array(memory.buffer);
     this.#versions = new BigUint64Array(memory.buffer);
     this.#ringAt = functions.feedAt(lane) >>> 0;
@@ -172,6 +174,11 @@ export class FeedReader {
   /** Steps back, so that `next` loads the current record again. */
   unread(): void {
     this.#position = (this.#position - (this.#words[this.#at >>> 2] ?? 0)) >>> 0;
+  }
+
+  /** Moves to a record boundary up to the last reading of `head`, for another way of reading. */
+  skipTo(position: number): void {
+    this.#position = position >>> 0;
   }
 
   /** Discards all published records. */

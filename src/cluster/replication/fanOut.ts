@@ -5,7 +5,8 @@
  * Replication must never block writers: records are copied into the senders' frames and the feed is
  * released at once, however slow the peers are. A full sender drops its oldest frames. Writes
  * received from a peer are skipped, because the node that accepts a write replicates it to all
- * owners. Edits are read in the order in which they were made (`ticketOrder.ts`).
+ * owners. Edits are read in the order in which they were made (`ticketOrder.ts`). The core sorts
+ * the puts and removes between them into a batch for each set of owners (`sortFeed.ts`).
  *
  * A round ends when everything published before its start has been read. A peer has acknowledged a
  * round once it has applied all records queued for it up to that point. Only one round per peer is
@@ -14,17 +15,18 @@
 
 import { databaseOf, isInMask } from '../../base/databases.js';
 import { routingSlotOf, SLOTS } from '../../base/slot.js';
-import { FrameWriter } from '../../protocol/frameWriter.js';
 import type { FeedReader } from '../../store/feedReader.js';
+import type { BatchSink, FeedSorter } from '../../store/feedSorter.js';
 import type { NodeContext } from './nodeContext.js';
-import { encodeReplicatedWrite } from './replicatedWrite.js';
+import { TOMBSTONE_GRACE_MS } from './replicatedWrite.js';
 import type { Sender } from './sender.js';
 import { TicketOrder } from './ticketOrder.js';
 
 export interface FanOutDeps extends Pick<NodeContext, 'clock' | 'view' | 'progress'> {
   /** Ordered by lane, then by arena. */
   readonly feeds: readonly FeedReader[];
-  readonly arenas: number;
+  /** One for each arena. */
+  readonly sorters: readonly FeedSorter[];
   /** The sender of each peer and its row in `progress`, by node id. */
   readonly peers: ReadonlyMap<string, { readonly sender: Sender; readonly row: number }>;
   /** Also receives each local write, but no clear. Absent without remote clusters. */
@@ -33,44 +35,21 @@ export interface FanOutDeps extends Pick<NodeContext, 'clock' | 'view' | 'progre
 
 /** Positions wrap at 2^32, so a lag must stay below 2^31. A feed's ring may take half of that. */
 const LAG_MAX_BYTES = 2 ** 30;
-/** A batch stays in the first-level cache while it is copied for each peer. */
-const BATCH_BYTES = 8 * 1024;
 
-/**
- * The senders of the keys with the same owners. Small writes are encoded once for all of them, and
- * handed over in batches.
- */
-class Route {
+/** The senders of the keys with the same owners. */
+class Route implements BatchSink {
   readonly #senders: readonly Sender[];
-  readonly #batch = new FrameWriter(0);
-  #count = 0;
 
   constructor(senders: readonly Sender[]) {
     this.#senders = senders;
   }
 
   put(feed: FeedReader, nowMs: number): void {
-    const isSmall = feed.kind !== 'edit' && feed.keyLength + feed.valueLength < BATCH_BYTES;
-    if (isSmall && this.#senders.length > 1) {
-      encodeReplicatedWrite(this.#batch, 0, feed, nowMs);
-      this.#count++;
-      if (this.#batch.at >= BATCH_BYTES) this.flush();
-      return;
-    }
-    this.flush();
     for (const sender of this.#senders) sender.put(feed, nowMs);
   }
 
-  get isEmpty(): boolean {
-    return this.#count === 0;
-  }
-
-  flush(): void {
-    if (this.isEmpty) return;
-    const requests = this.#batch.frame();
-    for (const sender of this.#senders) sender.putRequest(requests, this.#count);
-    this.#batch.clear();
-    this.#count = 0;
+  putBatch(requests: Uint8Array, count: number): void {
+    for (const sender of this.#senders) sender.putRequest(requests, count);
   }
 }
 
@@ -84,8 +63,6 @@ export class FanOut {
   readonly #routes = new Array<Route | undefined>(SLOTS);
   /** Routes interned by owner ids. There are few distinct ones, so they stay in the CPU cache. */
   readonly #internedRoutes = new Map<string, Route>();
-  /** The routes that may have a batch. It is empty between pumps. */
-  readonly #unflushed: Route[] = [];
   /** The current round, and the position that each feed must reach to end it. */
   #round: { readonly number: number; readonly heads: readonly number[] } | undefined;
   #completedRound = 0;
@@ -102,10 +79,11 @@ export class FanOut {
 
   constructor(deps: FanOutDeps) {
     this.#deps = deps;
-    const { feeds, arenas } = deps;
-    this.#orders = Array.from({ length: arenas }, (_, arena) => {
-      const ofArena = feeds.filter((_, feedIndex) => feedIndex % arenas === arena);
-      return new TicketOrder(ofArena, (feed) => this.#dispatch(feed));
+    const { feeds, sorters } = deps;
+    this.#orders = sorters.map((sorter, arena) => {
+      const ofArena = feeds.filter((_, feedIndex) => feedIndex % sorters.length === arena);
+      const sort = (feed: FeedReader, maxBytes: number): void => this.#sort(sorter, feed, maxBytes);
+      return new TicketOrder(ofArena, (feed) => this.#dispatch(feed), sort);
     });
   }
 
@@ -127,6 +105,7 @@ export class FanOut {
     if (this.#deps.view.topology?.cluster !== this.#cluster) this.start();
     this.#routes.fill(undefined);
     this.#internedRoutes.clear();
+    for (const sorter of this.#deps.sorters) sorter.clearRoutes();
     this.#awaited.clear();
   }
 
@@ -194,7 +173,6 @@ export class FanOut {
     this.#hasWithheld = false;
     let more = false;
     for (const order of this.#orders) if (order.read()) more = true;
-    this.#flushRoutes();
     if (this.#hasWithheld) this.#markAllDropped();
     for (const [feedIndex, feed] of feeds.entries()) {
       if (feed.pendingBytes === 0) continue;
@@ -205,6 +183,17 @@ export class FanOut {
     return more;
   }
 
+  #sort(sorter: FeedSorter, feed: FeedReader, maxBytes: number): void {
+    const { view, remotes } = this.#deps;
+    // In these cases, `#dispatch` has to see every record.
+    if (remotes !== undefined || view.mayHaveDiverged || !this.#routesBySlot) return;
+    sorter.sort(feed, maxBytes, {
+      skipped: this.durable?.databases ?? 0,
+      unsharded: view.unsharded,
+      tombstoneExpiryMs: this.#nowMs + TOMBSTONE_GRACE_MS,
+    });
+  }
+
   #dispatch(feed: FeedReader): void {
     const nowMs = this.#nowMs;
     // A demoted primary must not replicate writes that its successors do not have.
@@ -213,22 +202,13 @@ export class FanOut {
       return;
     }
     if (feed.kind === 'clear') {
-      this.#flushRoutes();
       for (const { sender } of this.#deps.peers.values()) sender.put(feed, nowMs);
       return;
     }
     const durable = this.durable?.databases ?? 0;
-    if (durable === 0 || !isInMask(durable, databaseOf(feed.memory, feed.keyAt, feed.valueAt))) {
-      const route = this.#routeOf(feed);
-      if (route.isEmpty) this.#unflushed.push(route);
-      route.put(feed, nowMs);
-    }
+    if (durable === 0 || !isInMask(durable, databaseOf(feed.memory, feed.keyAt, feed.valueAt)))
+      this.#routeOf(feed).put(feed, nowMs);
     this.#deps.remotes?.put(feed, nowMs);
-  }
-
-  #flushRoutes(): void {
-    for (const route of this.#unflushed) route.flush();
-    this.#unflushed.length = 0;
   }
 
   /** A pending write may be waiting for a record that was withheld, so invalidate all positions. */
@@ -236,11 +216,15 @@ export class FanOut {
     for (const { row } of this.#deps.peers.values()) this.#deps.progress.markDropped(row);
   }
 
+  /** Whether all keys of a routing slot have the same owners until the topology changes. */
+  get #routesBySlot(): boolean {
+    const { view } = this.#deps;
+    return view.topology?.partitioner === 'hash' && view.previousPlacement === undefined;
+  }
+
   #routeOf(feed: FeedReader): Route {
     const { view } = this.#deps;
-    const isHash = view.topology?.partitioner === 'hash';
-    if (!isHash || view.previousPlacement !== undefined)
-      return this.#routeTo(view.groupsOf(feed.key()));
+    if (!this.#routesBySlot) return this.#routeTo(view.groupsOf(feed.key()));
     // With a copy on every member, all slots have the same route.
     const isUniform = view.placement?.copies === view.placement?.members.length;
     const slot = isUniform
@@ -250,12 +234,14 @@ export class FanOut {
     if (route === undefined) {
       route = this.#routeTo(view.groupsOfSlot(slot));
       this.#routes[slot] = route;
+      for (const sorter of this.#deps.sorters)
+        sorter.setRoute(route, slot, isUniform ? SLOTS : slot + 1);
     }
     return route;
   }
 
   #routeTo(groups: readonly (readonly { readonly id: string }[])[]): Route {
-    const ids = [...new Set(groups.flatMap((group) => group.map(({ id }) => id)))];
+    const ids = [...new Set(groups.flatMap((group) => group.map(({ id }) => id)))].sort();
     const name = ids.join();
     const route =
       this.#internedRoutes.get(name) ??

@@ -22,6 +22,7 @@ import { RequestReader } from '../../protocol/requestReader.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { FIRST_ERROR, STATUS } from '../../protocol/status.js';
 import { FLAG_EDIT_RECORD, ID_AT, SIZE_AT } from '../../protocol/wire.js';
+import { copyShared } from '../../store/sharedMemoryCopy.js';
 import { allocateFrame, FRAME_BYTES, freeFrame, withPrefix } from './frameBuffers.js';
 import { Outbox, type OutboxLimits } from './outbox.js';
 import { encodeReplicatedWrite, type FeedRecord } from './replicatedWrite.js';
@@ -186,9 +187,9 @@ export class Sender {
   putRequest(requests: Uint8Array, count = 1): void {
     this.#closeFrameIfNeeded(requests.length);
     const id = this.#idOf(this.#outbox.end);
-    let { at } = this.#open;
-    this.#open.data(requests);
-    const { view } = this.#open;
+    let at = this.#open.extend(requests.length);
+    const { bytes, view } = this.#open;
+    copyShared(bytes, at, requests);
     for (let n = 0; n < count; n++, at += view.getUint32(at + SIZE_AT, true))
       view.setUint32(at + ID_AT, id, true);
     this.#afterAppend(count);
