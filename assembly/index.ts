@@ -32,6 +32,7 @@ export * from "./base/permissions";
 export { POLICY_TINYLFU } from "./base/policyKind";
 export { rejectWrites } from "./base/readOnly";
 export { setReadOnlyDatabases } from "./base/readOnly";
+export { expectLocations } from "./memory/stub";
 export { setMasterLease } from "./memory/masterLease";
 export { sipHash13 } from "./base/siphash";
 export { SLOTS, fillCrcTables, slotOf } from "./base/slot";

@@ -16,7 +16,7 @@ import {
   chunkRoot, elementBytesOf, elementHashOf, isReference, scoreOf, setChunkRoot,
 } from "../memory/largeElement";
 import { fixedHash, hasScores, memberAt, memberLength, scoreKey } from "../memory/packed";
-import { LOCATION_NONE, itemLocation, setLocation } from "../memory/stub";
+import { LOCATION_NONE, inheritLocation, itemLocation, setLocation } from "../memory/stub";
 import {
   DRAFT_BYTES, HEAD_BASE_VERSION, HEAD_BYTES, HEAD_CHUNK_ROOT, HEAD_COUNT, HEAD_DIGEST, HEAD_LENGTH,
   HEAD_NODE_BYTES, HEAD_ROOT, HEAD_SCORE_ROOT, HEAD_SEEN, LEAF_ENTRY_BYTES, NODE_BY_SCORE,
@@ -320,5 +320,6 @@ export function swapHead(at: u32, entry: u64, hash: u64, head: u32): bool {
   if (hasWon) finishUpdate();
   else discardHead(head);
   setRemoving(0);
+  if (hasWon) inheritLocation(head, old);
   return hasWon;
 }

@@ -12,7 +12,7 @@ import { valueFingerprint } from "../memory/fingerprint";
 import { isRenewed, itemBaseVersion, itemType, itemVersion } from "../memory/item";
 import { isAlive, isCleared, isTombstone, replicatedVersion } from "../memory/itemStatus";
 import { sampleRead } from "../memory/keySample";
-import { isStub } from "../memory/stub";
+import { awaitsDisk, isStub } from "../memory/stub";
 import { headBaseVersion, isTree } from "../memory/treeNode";
 import { clearVersionOf } from "../memory/version";
 import { isCommittingDraft } from "../table/entry";
@@ -21,7 +21,7 @@ import { entryItem, find, findAtHint, foundAt, foundEntry } from "../table/table
 import { onHit } from "../policy/policy";
 import { applyUsage } from "../policy/usage";
 import { draft, dropDraft, findDraft, hasDraftOfParts, hasLiveDraft } from "./draft";
-import { queueRead } from "./pendingReads";
+import { awaitValue, queueRead } from "./pendingReads";
 import { field, has, keyAt, keyLength, kind } from "./request";
 import {
   DONE, finishWith, respond, respondMeta, respondRenewal, respondStatus, respondValue,
@@ -42,6 +42,8 @@ export function get(hash: u64): u32 {
   if (!isAlive(item)) return miss(hash, item);
   const type = itemType(item);
   if (type != (kind() & TYPE_MASK) && !acceptsOther(type)) return refuse(type);
+  // Without a location the read runs again, so later writes of its connection must wait.
+  if (isStub(item) && awaitsDisk(item) && !has(FLAG_NO_VALUE)) return awaitValue(item);
   const isPeek = has(FLAG_PEEK | FLAG_INSPECT);
   // A value read from disk is new to the policy once it is promoted.
   if ((!isPeek || isForClient()) && !isStub(item)) onHit(hash, item);

@@ -10,7 +10,8 @@
  * For a GET the host sends the response. Its result is fixed by version and location when the GET
  * runs, regardless of later writes. Any other request that needs the value is blocking: it has not
  * run, `execute` returns WAIT, and it runs once the value is back in memory. Later requests wait
- * behind it, which preserves their order.
+ * behind it, which preserves their order. Without a location even a GET is blocking, and the host
+ * waits for the data log instead of reading.
  */
 import { COUNTER_TIER_BLOCKED, COUNTER_TIER_READS, count } from "../base/counters";
 import { L_PENDING_READS, laneAt } from "../base/layout";

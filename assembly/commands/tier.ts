@@ -27,9 +27,11 @@ import {
 import { isLargeCollection } from "../memory/packed";
 import { buildItem, discardPending } from "../memory/pendingItem";
 import { ITEM_CHARGE, exceedsQuota, isPersistent, newValueCharge } from "../memory/quota";
-import { buildStub, isStub, itemLocation, setLocation, stubLength } from "../memory/stub";
+import {
+  buildStub, inheritLocation, isStub, itemLocation, setLocation, stubLength,
+} from "../memory/stub";
 import { removeEntry, replaceEntry } from "../table/entry";
-import { loadEntry } from "../table/table";
+import { swapEntry } from "../table/table";
 import { initialPolicyState, onWritten, poolForNew } from "../policy/policy";
 import { insertItem } from "./insert";
 import {
@@ -66,7 +68,8 @@ export function locate(hash: u64): u32 {
     lookUp(hash, keyAt, keyLength);
     if (!matchesVersion(present)) return finish(false);
     setLocation(present, field(FLAG_LOCATION));
-    if (loadEntry(entryAt) == entryWord) return finish(true);
+    // Unlike a load, the swap orders the store before the other thread's `inheritLocation`.
+    if (swapEntry(entryAt, entryWord, entryWord)) return finish(true);
   }
 }
 
@@ -93,6 +96,7 @@ export function promote(hash: u64): u32 {
       discardPending(item, true);
       continue;
     }
+    inheritLocation(item, stub);
     onWritten(hash, true);
     count(COUNTER_TIER_PROMOTED);
     return finish(true);

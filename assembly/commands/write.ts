@@ -23,7 +23,7 @@ import {
 } from "../memory/quota";
 import { countDelete } from "../memory/recentDeletes";
 import { digestOfItem } from "../memory/renewal";
-import { isStub, itemLocation, setLocation } from "../memory/stub";
+import { inheritLocation, isStub, itemLocation, setLocation } from "../memory/stub";
 import { isTree } from "../memory/treeNode";
 import { readFloor, versionAfter, versionOfInsert, versionOfTouch } from "../memory/version";
 import { isApplyingBatch } from "../table/consistentCut";
@@ -311,8 +311,7 @@ export function rewrite(hash: u64, version: u64, expiryMs: u64, merged: u32 = 0)
     current, poolFor(hash, policyState), version, expiryMs, merged, policyState, base, digest,
   );
   if (item == 0) return NO_MEMORY;
-  const location = itemLocation(current);
-  if (base != 0 && itemFlags(item) & ITEM_LOCATED) setLocation(item, location);
+  if (base != 0 && itemFlags(item) & ITEM_LOCATED) setLocation(item, itemLocation(current));
   if (!(base == 0 ? prepareItem(item) : prepareRenewal(item))) {
     discardPending(item, false);
     return NO_MEMORY;
@@ -323,8 +322,7 @@ export function rewrite(hash: u64, version: u64, expiryMs: u64, merged: u32 = 0)
     return CONFLICT;
   }
   publishRecord();
-  // The log thread may have located the old item meanwhile. If it is later, it finds the new one.
-  if (base != 0 && itemLocation(current) != location) setLocation(item, itemLocation(current));
+  if (base != 0) inheritLocation(item, current);
   written = item;
   indexExpiry(hash, item);
   onWritten(hash, false);

@@ -123,7 +123,7 @@ function admitNext(): u32 {
 
 function isAdmitted(item: u32, victim: u32): bool {
   if (isProtectedByQuota(item)) return true;
-  // The value is not on disk yet, so evicting it now could not leave a stub.
+  // The value is not on disk yet, so a read of its stub would have to wait for the log.
   if (awaitsDisk(item)) return true;
   const frequency = sketchFrequency(hashOfItem(item));
   if (frequency > sketchFrequency(hashOfItem(victim))) return true;

@@ -6,10 +6,11 @@
  *
  * Under pressure a chain therefore grows only while the table's overall load is high. Otherwise it
  * evicts its own next victim. A chain holds items of all ages, so its oldest item is close to the
- * oldest overall, and the hit ratio barely changes.
+ * oldest overall, and the hit ratio barely changes. With a disk tier a chain always grows, because
+ * its victim could leave no stub.
  */
 import { COUNTER_EVICTED_CHAIN, count, countItems } from "../base/counters";
-import { segments, tableBuckets } from "../base/layout";
+import { segments, tableBuckets, tierMinBytes } from "../base/layout";
 import { hashOfItem } from "../memory/hash";
 import { itemPolicyState, itemVersion, segmentOfItem } from "../memory/item";
 import { isAlive, isExpiryTombstone, isRemovable, isTombstone } from "../memory/itemStatus";
@@ -45,7 +46,7 @@ let hasExcess: bool = false;
 
 /** Whether the chain starting at bucket `home` may get another overflow bucket. */
 export function mayGrow(home: u32): bool {
-  if (!isUnderPressure()) return true;
+  if (!isUnderPressure() || tierMinBytes != 0) return true;
   const entries = (u64(tableBuckets) + overflowCount()) * ENTRIES_PER_BUCKET;
   const percent = overflowOf(home) == 0 ? LOAD_FIRST_PERCENT : LOAD_FURTHER_PERCENT;
   return countItems() * 100 >= entries * percent;

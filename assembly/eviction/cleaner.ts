@@ -14,7 +14,7 @@
  * bytes, which bounds the cost of an eviction.
  *
  * An item that a quota protects is never evicted. If it cannot be relocated, cleaning stops at it,
- * and resumes when a segment is free.
+ * and resumes when a segment is free. It also stops at an item whose stub has no room yet.
  *
  * Segments of tree nodes are claimed and retired here, and walked by `nodeCleaner.ts`.
  *
@@ -32,8 +32,8 @@ import {
 import { usesSampling } from "../base/policyKind";
 import {
   CURSOR_COMPACT_MAIN, CURSOR_COMPACT_SMALL, CURSOR_COMPACT_STUB, CURSOR_LEAF, CURSOR_MAIN,
-  CURSOR_TOMBSTONE, hasTrees, minFreeSegments, pagedBytesMax, sealCursor, sealLane, survivorReserve,
-  takeAllocated,
+  CURSOR_TOMBSTONE, hasTrees, minFreeSegments, pagedBytesMax, sealCursor, sealLane, stubReserve,
+  survivorReserve, takeAllocated,
 } from "../memory/allocator";
 import { pin } from "../memory/epoch";
 import {
@@ -68,7 +68,7 @@ import {
   CLEANER_BATCH_SIZE, CLEANER_SLOT_BYTES, CLEANER_SLOT_ENTRY, CLEANER_SLOT_HASH,
   prefetchCleanerBatch, writeSlot,
 } from "./cleanerBatch";
-import { evictOrStub } from "./evictOrStub";
+import { evictOrStub, wasStubDeferred } from "./evictOrStub";
 import { NODES_ANY, NODES_DUE, NODES_FRAGMENTED, cleanNodes, findNodeVictim } from "./nodeCleaner";
 import { sweepIncrementally } from "./sweep";
 import { countExcess, isExcess, onTombstoneEvicted } from "./tombstones";
@@ -268,7 +268,7 @@ function clean(budget: u32, always: bool): bool {
 
 /**
  * Cleans in policy order until an item is removed, regardless of free memory. Returns false if
- * there was no segment to claim.
+ * there was no segment to claim, or if it is stuck.
  */
 export function evictNext(): bool {
   const removed = load<u64>(laneAt + (COUNTER_ITEMS_REMOVED << 3), L_COUNTERS);
@@ -276,6 +276,7 @@ export function evictNext(): bool {
   while (load<u64>(laneAt + (COUNTER_ITEMS_REMOVED << 3), L_COUNTERS) == removed) {
     if (load<u32>(cleanerState()) == 0 && !claimVictim(true)) return false;
     cleanBatch(limit);
+    if (isStuck) return false;
   }
   return true;
 }
@@ -430,8 +431,12 @@ function compactItem(item: u32, hash: u64, at: u32, entry: u64, pool: u32): void
   const small = poolAfter(item, policyState) == POOL_SMALL;
   const cursor = pool == POOL_STUB ? CURSOR_COMPACT_STUB
     : small ? CURSOR_COMPACT_SMALL : CURSOR_COMPACT_MAIN;
-  if (relocateItem(item, hash, at, entry, cursor, 0, age, u8(policyState))) {
+  const reserve = pool == POOL_STUB ? 0 : stubReserve();
+  if (relocateItem(item, hash, at, entry, cursor, reserve, age, u8(policyState))) {
     count(COUNTER_COMPACTED);
+  } else if (pool == POOL_STUB && freeHint() != 0) {
+    // A retired segment becomes free once other threads unpin.
+    isStuck = true;
   } else {
     evictWhenFull(item, hash, at, entry, pool);
   }
@@ -469,7 +474,7 @@ function cleanByPolicy(item: u32, hash: u64, at: u32, entry: u64, pool: u32): vo
   const cursor = keepsQueuePosition() ? CURSOR_COMPACT_MAIN : CURSOR_MAIN;
   const age = keepsQueuePosition() ? wordStamp(segmentWord(load<u32>(cleanerState()))) : 0;
   const mayKeep = itemsMax != 0 ? keptInRow < KEPT_IN_ROW_MAX : mustKeep || !isOverLimit;
-  if (!mayKeep || !relocateItem(item, hash, at, entry, cursor, 0, age, policyState)) {
+  if (!mayKeep || !relocateItem(item, hash, at, entry, cursor, stubReserve(), age, policyState)) {
     evict(item, hash, at, entry, pool, COUNTER_EVICTED_FORCED);
     return;
   }
@@ -481,7 +486,10 @@ function evict(item: u32, hash: u64, at: u32, entry: u64, pool: u32, cause: u32)
   isStuck = isProtectedByQuota(item);
   if (isStuck) return;
   const policyState = itemPolicyState(item);
-  if (!evictOrStub(at, entry, hash, item)) return;
+  if (!evictOrStub(at, entry, hash, item)) {
+    isStuck = wasStubDeferred;
+    return;
+  }
   keptInRow = 0;
   evictedBytes += isTree(item) ? itemFootprint(item) : 1;
   count(pool == POOL_STUB ? COUNTER_TIER_DROPPED : cause);

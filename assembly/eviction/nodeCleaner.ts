@@ -31,7 +31,7 @@ import {
 import { pathRank, searchedBranches, seekSimilarNode } from "../collection/path";
 import { UPDATE_OK, abortUpdate, beginUpdate, updateResult } from "../collection/treeUpdate";
 import { buildSameHead, findNode, moveNode, openTree, rootFor, swapHead } from "../collection/tree";
-import { evictOrStub } from "./evictOrStub";
+import { evictOrStub, wasStubDeferred } from "./evictOrStub";
 
 /** The share of a segment that must be free of live nodes before it is compacted. */
 const LEAF_DEAD_PERCENT: u32 = 45;
@@ -139,7 +139,7 @@ export function cleanNodes(node: u32, stop: u32, evicts: bool): u32 {
   if (evicts) refreshQuotas();
   if (!evicts || isProtectedByQuota(head)) return moveNodes(head, node, stop);
   if (evictOrStub(headAt, headEntry, headHash, head)) count(COUNTER_EVICTED_FORCED);
-  return node;
+  return wasStubDeferred ? 0 : node;
 }
 
 /** Moves `first`, and the next nodes of the same collection. Returns like `cleanNodes`. */

@@ -24,7 +24,8 @@ import {
 import { POLICY_SIEVE, usesSampling } from "../base/policyKind";
 import { removableUntil } from "../memory/expiryHorizon";
 import {
-  CURSOR_COMPACT_MAIN, CURSOR_COMPACT_STUB, CURSOR_MAIN, CURSOR_STUB, hasTrees, sealCursor,
+  CURSOR_COMPACT_MAIN, CURSOR_COMPACT_STUB, CURSOR_MAIN, CURSOR_STUB, hasTrees, isShortOfStubSpace,
+  sealCursor,
 } from "../memory/allocator";
 import { pooledPageBytes } from "../memory/pages";
 import {
@@ -111,7 +112,7 @@ export function resetVictims(): void {
 }
 
 export function recordEvicted(bytes: u32): void {
-  deadBytesNeeded -= min<u64>(deadBytesNeeded, bytes);
+  deadBytesNeeded -= isShortOfStubSpace() ? deadBytesNeeded : min<u64>(deadBytesNeeded, bytes);
 }
 
 /**
@@ -260,6 +261,8 @@ function choose(evicting: bool): bool {
   if (!evicting) setPressure(true);
   if (tierMinBytes != 0 && selectExcessStubs()) return true;
   if (usesSampling()) {
+    // Sampling frees no segment, but its stubs take some, so compaction cannot always wait.
+    if (isShortOfStubSpace() && selectFrom(LIST_ALIVE, MODE_COMPACT, segmentBytes - 1)) return true;
     deadBytesNeeded = max<u64>(percent * DEAD_PERCENT_TARGET, deadBytes + segmentBytes) - deadBytes;
     return false;
   }

@@ -16,7 +16,7 @@
  */
 import {
   H_HAS_TREES, H_LANES_ATTACHED, L_CURSORS, L_FILLED, enforcedQuotas, lane, laneAt, laneBlock,
-  segmentBytes, segmentShift, segments,
+  segmentBytes, segmentShift, segments, tierMinBytes,
 } from "../base/layout";
 import {
   NEVER_EXPIRES, POOL_BRANCH, POOL_LEAF, POOL_MAIN, POOL_SMALL, POOL_STUB, POOL_TOMBSTONE,
@@ -89,6 +89,12 @@ export function hasTrees(): bool {
   return atomic.load<u32>(H_HAS_TREES) != 0;
 }
 
+/** Free segments that relocated items must leave for the stubs of evicted ones. */
+@inline
+export function stubReserve(): u32 {
+  return u32(tierMinBytes != 0);
+}
+
 /**
  * Free segments that writes must leave for items relocated by the cleaners. With quotas a cleaner
  * cannot evict what it fails to relocate, so it must be able to open a segment in both pools.
@@ -96,7 +102,12 @@ export function hasTrees(): bool {
 @inline
 export function survivorReserve(): u32 {
   const forItems = (attachedLanes() + 1) << u32(enforcedQuotas() != 0);
-  return forItems + (hasTrees() ? MOVE_SEGMENTS - 1 : 0);
+  return forItems + stubReserve() + (hasTrees() ? MOVE_SEGMENTS - 1 : 0);
+}
+
+/** Whether there is a disk tier, and the cleaners have taken segments from that reserve. */
+export function isShortOfStubSpace(): bool {
+  return tierMinBytes != 0 && freeHint() < survivorReserve();
 }
 
 /** The minimum number of free segments for all attached lanes together. */

@@ -23,8 +23,11 @@
  *              | log file        | block >> 3     |   0: not known
  *              +-----------------+----------------+
  *
- * Locations are accessed non-atomically while other threads may copy the item. A torn or lost
- * location only causes a miss, because the record read is checked against key and version.
+ * An item may be evicted while its record is still in a feed. Its stub then gets the location
+ * later, and a request for the value waits for that.
+ *
+ * Locations are accessed non-atomically while other threads may copy the item. A torn location only
+ * causes a miss, because the record read is checked against key and version.
  *
  * Stubs have their own pool of segments. The oldest are evicted when stubs exceed their share of
  * the arena or the tier's disk limit.
@@ -33,13 +36,15 @@ import {
   COUNTER_STUBS_ADDED, COUNTER_STUBS_REMOVED, COUNTER_STUB_BYTES_ADDED, COUNTER_STUB_BYTES_REMOVED,
   count, countBy, countNet, countNonTombstones,
 } from "../base/counters";
-import { RECORD_HEADER_BYTES, alignUp, tierMib, tierMinBytes } from "../base/layout";
+import {
+  H_EXPECTS_LOCATIONS, RECORD_HEADER_BYTES, alignUp, tierMib, tierMinBytes,
+} from "../base/layout";
 import { TYPE_EXPIRING_HASH } from "../base/wire";
 import { CURSOR_STUB, allocate, commitItem, sealCursor } from "./allocator";
 import {
-  ITEM_ALIGN, ITEM_LOCATED, ITEM_PAGED, STATE_LIVE, STATE_PENDING, expiryFrom, itemBytesFor,
-  itemFlags, itemInlineAt, itemInlineLength, itemKeyAt, itemKeyLength, itemKind, itemLength,
-  writeItemHeader,
+  ITEM_ALIGN, ITEM_LOCATED, ITEM_PAGED, STATE_LIVE, STATE_PENDING, expiryFrom, itemBaseVersion,
+  itemBytesFor, itemFlags, itemInlineAt, itemInlineLength, itemKeyAt, itemKeyLength, itemKind,
+  itemLength, writeItemHeader,
 } from "./item";
 
 export const LOCATION_BYTES: u32 = 8;
@@ -90,6 +95,29 @@ export function awaitsDisk(item: u32): bool {
 @inline
 export function setLocation(item: u32, location: u64): void {
   store<u64>(locationAt(item), location);
+}
+
+/**
+ * Passes on a location that `old` got while it was being copied. Call it after `copy` has replaced
+ * `old` in the table: a later `locate` finds the copy. A newer file has a higher number.
+ */
+export function inheritLocation(copy: u32, old: u32): void {
+  if ((itemFlags(copy) & ITEM_LOCATED) == 0) return;
+  const location = itemLocation(old);
+  if (location > itemLocation(copy) && itemBaseVersion(old) == itemBaseVersion(copy)) {
+    setLocation(copy, location);
+  }
+}
+
+/** Tells whether the data log will report the locations that are still unknown. */
+export function expectLocations(isExpected: bool): void {
+  atomic.store<u32>(H_EXPECTS_LOCATIONS, u32(isExpected));
+}
+
+/** Whether the item's value is on disk, or on its way there. */
+export function isBackedByDisk(item: u32): bool {
+  if (awaitsDisk(item)) return atomic.load<u32>(H_EXPECTS_LOCATIONS) != 0;
+  return (itemFlags(item) & ITEM_LOCATED) != 0;
 }
 
 /** The length of the stub's value on disk. */

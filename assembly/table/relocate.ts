@@ -1,9 +1,11 @@
 /** Relocates an item: copies it to another segment and points its entry at the copy. */
 import { COUNTER_RELOCATED, count } from "../base/counters";
+import { tierMinBytes } from "../base/layout";
 import { allocate, chargeCursor, commitItem, undoAllocation } from "../memory/allocator";
 import { ITEM_POLICY_STATE, itemBytes, itemExpiryMs } from "../memory/item";
 import { indirectBytes, isIndirect } from "../memory/itemStatus";
 import { moveCharge } from "../memory/pages";
+import { inheritLocation } from "../memory/stub";
 import { moveEntry, poolOfItem } from "./entry";
 
 /**
@@ -24,6 +26,7 @@ export function relocateItem(
     undoAllocation(cursor, copy);
     return true;
   }
+  if (tierMinBytes != 0) inheritLocation(copy, item);
   count(COUNTER_RELOCATED);
   if (isIndirect(copy)) moveCharge(indirectBytes(copy), poolOfItem(item), poolOfItem(copy));
   return true;

@@ -14,6 +14,9 @@
  * requests run again: they find a newer location, a newer value or nothing. On a transient error
  * such as EMFILE the stub is kept and the requests fail.
  *
+ * A value that was evicted before the log wrote it has no location yet. Its requests wait for the
+ * log's next commit, and then run again.
+ *
  * Memory is bounded. A session that waits for `MAX_PENDING_READ_BYTES` is paused until half of that
  * has been delivered and it is not backpressured. At `MAX_WAITING` waiting requests in total,
  * execution stops for all sessions.
@@ -21,8 +24,10 @@
 
 import type { Clock } from '../base/clock.js';
 import { codeOf } from '../base/errors.js';
+import { NO_LOCATION } from '../persistence/format/location.js';
 import { encodeTierRequest } from '../persistence/tier/locationFrame.js';
 import type { RecordReader } from '../persistence/tier/recordReader.js';
+import type { WalState } from '../persistence/wal/walState.js';
 import { FrameWriter } from '../protocol/frameWriter.js';
 import { firstRequest } from '../protocol/requestReader.js';
 import { encodeResponse, metaFlagsFor, type Response } from '../protocol/response.js';
@@ -56,6 +61,7 @@ const KEEP_BYTES = 64 * 1024;
 
 export interface TierReadsDeps {
   readonly reader: Pick<RecordReader, 'read'>;
+  readonly log: { readonly walState: WalState } | undefined;
   readonly clock: Clock;
   readonly counters: ThreadCounters;
   readonly executor: {
@@ -151,8 +157,19 @@ export class TierReads {
     }
     const diskRead = { name, pending, key, waiters: [waiter] };
     this.#diskReads.set(name, diskRead);
-    if (this.#reading < MAX_CONCURRENT_READS) void this.#run(diskRead);
+    const { log } = this.#deps;
+    if (log !== undefined && file === NO_LOCATION.file && offset === NO_LOCATION.offset)
+      log.walState.whenLocated((isSettled) => this.#onLogged(diskRead, isSettled));
+    else if (this.#reading < MAX_CONCURRENT_READS) void this.#run(diskRead);
     else this.#queue.push(diskRead);
+  }
+
+  /** Lets the held requests run again. Their stub is dropped only if it still has no location. */
+  #onLogged(diskRead: DiskRead, isSettled: boolean): void {
+    this.#stopSharing(diskRead);
+    if (isSettled || diskRead.waiters.some(isMerge)) this.#updateStub(OP_DROP_STUB, diskRead);
+    else this.#onFailed(diskRead);
+    this.#release(diskRead);
   }
 
   async #run(diskRead: DiskRead): Promise<void> {

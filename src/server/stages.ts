@@ -49,7 +49,7 @@ export interface StagesDeps extends PipelineDeps {
 
 /**
  * Under heavy writes, the log thread is woken after this many bytes. With a disk tier, an evicted
- * value stays readable only if the log has already written it, and the log otherwise only polls
+ * value is readable only once the log has written it, and the log otherwise only polls
  * when no response waits for it.
  */
 const TIER_WAKE_BYTES = 64 * 1024;

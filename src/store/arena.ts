@@ -371,6 +371,11 @@ export class Arena {
     this.#core.functions.rejectWrites(status);
   }
 
+  /** See `Store.expectLocations`. */
+  expectLocations(isExpected: boolean): void {
+    this.#core.functions.expectLocations(Number(isExpected));
+  }
+
   setReadOnlyDatabases(mask: number): void {
     this.#core.functions.setReadOnlyDatabases(mask);
   }

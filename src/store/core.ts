@@ -116,6 +116,7 @@ export interface CoreFunctions {
   setReadOnlyDatabases(mask: number): void;
   setMasterLease(untilMs: number, databases: number): void;
   rejectWrites(status: number): void;
+  expectLocations(isExpected: number): void;
   feedHeadAt(lane: number): number;
   feedTailAt(lane: number): number;
   feedPeersTailAt(lane: number): number;

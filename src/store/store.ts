@@ -261,6 +261,14 @@ export class Store {
     for (const arena of this.arenas) arena.rejectWrites(status);
   }
 
+  /**
+   * Tells whether the data log will report the location of each value in the feeds. If so, a value
+   * that is evicted before that still leaves a stub.
+   */
+  expectLocations(isExpected: boolean): void {
+    for (const arena of this.arenas) arena.expectLocations(isExpected);
+  }
+
   get isRejectingWrites(): boolean {
     return this.readOnlyStatus !== 0;
   }

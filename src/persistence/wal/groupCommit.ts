@@ -127,8 +127,13 @@ class GroupCommitLoop {
     const locator = tierLane === undefined ? undefined : Locator.open(store, tierLane, deps.clock);
     const setReadOnly = (status: number): void => store.rejectWrites(status);
     const positions = options.positions && new PositionTable(options.positions);
+    const notify = (event: WalEvent): void => {
+      if (event.kind === 'abandoned') store.expectLocations(false);
+      deps.notify(event);
+    };
+    store.expectLocations(locator !== undefined);
     this.#writer = new WalWriter(
-      { ...options, ...deps, feeds, walState, locator, positions, setReadOnly },
+      { ...options, ...deps, feeds, walState, locator, positions, setReadOnly, notify },
       manifest,
     );
   }

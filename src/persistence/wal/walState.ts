@@ -2,8 +2,8 @@
  * Shared-memory state between the write-ahead log thread and the threads that serve requests.
  *
  *    0 work | 4 started | 8 durable | 12 status | 16 progress | 20 sleep flag
- *   24 fsync policy | 28 sync request | 32 written cut | 56 disk activity | 60 hung flag, i32 each
- *   64 counters, f64 each
+ *   24 fsync policy | 28 sync request | 32 written cut | 36 located | 56 disk activity
+ *   60 hung flag, i32 each | 64 counters, f64 each
  *
  * Each group commit drains all feeds, writes and syncs. `started` is the sequence number of the
  * latest commit to begin, and `durable` that of the latest one fully on disk. Any write that a
@@ -11,11 +11,11 @@
  * write's *sync sequence*: it is durable once `durable` reaches it. The numbers wrap around.
  *
  * `written cut` is the `changeSequence` (`store/consistentCut.ts`) of the last cut that the kernel
- * has.
+ * has. With a disk tier, `located` is the latest commit whose locations the store has.
  *
  * `work` and `progress` are futexes. `work` wakes the log thread. `progress` changes whenever
- * `durable`, the written cut, `status` or the policy does: a waiter reads it, checks those, and
- * then waits for it to change.
+ * `durable`, the written cut, `located`, `status` or the policy does: a waiter reads it, checks
+ * those, and then waits for it to change.
  */
 import { Futex } from '../../base/futex.js';
 import { SleepFlag } from '../../base/sleepFlag.js';
@@ -62,6 +62,7 @@ const SYNC_REQUEST = 7;
 const DISK_ACTIVITY = 14;
 const HUNG_FLAG = 15;
 const WRITTEN_CUT = 8;
+const LOCATED = 9;
 const HEADER_BYTES = 64;
 
 /** Counters and gauges, in their order in shared memory. */
@@ -162,6 +163,27 @@ export class WalState {
 
   markWritten(cut: number): void {
     if (Atomics.exchange(this.#words, WRITTEN_CUT, cut) !== cut) this.#progress.notify();
+  }
+
+  markLocated(sequence: number): void {
+    Atomics.store(this.#words, LOCATED, sequence);
+    this.#progress.notify();
+  }
+
+  /**
+   * Calls back, never synchronously, once the store has the disk location of every value that the
+   * caller has observed, or will never get it. `isSettled` is false if the disk is full or hangs.
+   */
+  whenLocated(callback: (isSettled: boolean) => void): void {
+    const sequence = this.syncSequence();
+    const check = (): void => {
+      const { progress, status } = this;
+      if (((Atomics.load(this.#words, LOCATED) - sequence) | 0) >= 0) callback(true);
+      else if (status === RUNNING || status === LOW_SPACE) this.onProgress(progress, check);
+      else callback(status !== FULL && status !== HUNG);
+    };
+    this.wake();
+    queueMicrotask(check);
   }
 
   /** Wakes the log thread. */

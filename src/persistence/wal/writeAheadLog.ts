@@ -253,6 +253,7 @@ export class WalWriter {
     invariant(this.#file.pendingBytes === 0, 'a commit writes all that it has drained');
     walState.markWritten(this.#lastCut);
     if (this.#allPublished) this.#writtenSequence = commit;
+    if (this.#deps.locator !== undefined) walState.markLocated(this.#writtenSequence);
     this.#syncIfDue();
     if (this.#overlap !== undefined) this.#rotate();
     return drainedBytes;
@@ -270,7 +271,7 @@ export class WalWriter {
     if (this.#rotating) this.#rotate();
   }
 
-  /** Reports locations before the sync: a value cannot move to the tier until it has one. */
+  /** Reports locations before the sync: a value in the tier cannot be read until it has one. */
   #flush(): void {
     this.#file.flush();
     this.#deps.locator?.flush();

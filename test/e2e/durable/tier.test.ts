@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { setTimeout as wait } from 'node:timers/promises';
 import { afterEach, describe, expect, it } from 'vitest';
 import { type Client, connect } from '../../../src/client/index.js';
+import { RespClient } from '../../support/respClient.js';
 import { useTempDir } from '../../support/tempDir.js';
 import { byTier, VARIANT } from '../../support/tier.js';
 import { orlop } from '../support/cli.js';
@@ -38,7 +39,7 @@ async function withClient<T>(work: (client: Client) => Promise<T>): Promise<T> {
   }
 }
 
-/** Stores keys and waits until they are logged, since memory could otherwise evict them first. */
+/** Stores keys and waits until they are logged. */
 async function store(client: Client, from: number, count: number, round = 0): Promise<void> {
   const before = (await stats()).log.records;
   const keys = Array.from({ length: count }, (_, n) => from + n);
@@ -101,7 +102,7 @@ describe.each(SLOW_SUITE_LISTENERS)('the disk tier ($name)', ({ flags }) => {
     await withClient(async (client) => {
       await fill(client);
       expect((await stats()).tier.items).toBeGreaterThan(KEYS / 4);
-      expect(await count(client)).toBeGreaterThan(KEYS * 0.9);
+      expect(await count(client)).toBe(KEYS);
       const { tier } = await stats();
       expect(tier.hits).toBeGreaterThan(KEYS / 4);
       expect(tier.promoted).toBeGreaterThan(KEYS / 8);
@@ -138,14 +139,26 @@ describe.each(SLOW_SUITE_LISTENERS)('the disk tier ($name)', ({ flags }) => {
 });
 
 describe('the disk tier', () => {
+  it('loses no value of a burst that is written and renewed', async () => {
+    await start('--resp-port', '0', '--memory', '16mb', '--threads', '2');
+    const value = 'x'.repeat(100_000);
+    const renewed = [0, 1, 2, 3].map(async (writer) => {
+      const client = await RespClient.connect(server.respPort);
+      const keys = Array.from({ length: 175 }, (_, n) => `key ${writer} ${n}`);
+      const renewals = keys.map((key) => ['EXPIRE', key, 1000]);
+      await client.pipeline(keys.flatMap((key, n) => [['SET', key, value], renewals[n] ?? []]));
+      const replies = await client.pipeline(renewals);
+      await client.close();
+      return replies.filter(({ text }) => text === '1').length;
+    });
+    expect(await Promise.all(renewed)).toEqual([175, 175, 175, 175]);
+  });
+
   it('sends many large values to a slow reader', VARIANT, async () => {
     await start();
     const keys = Array.from({ length: 100 }, (_, n) => `key ${n}`);
     await withClient(async (client) => {
-      for (const [n, key] of keys.entries()) {
-        await client.set(key, 'x'.repeat(1_000_000));
-        while ((await stats()).log.records <= n) await wait(5);
-      }
+      for (const key of keys) await client.set(key, 'x'.repeat(1_000_000));
     });
     const socket = await RawSocket.connect(server.url);
     socket.stream.pause();
@@ -153,7 +166,7 @@ describe('the disk tier', () => {
     await wait(2000);
     socket.stream.resume();
     const found = (await socket.take(keys.length)).filter(({ body }) => body.length === 1_000_000);
-    expect(found.length).toBeGreaterThan(keys.length * 0.9);
+    expect(found).toHaveLength(keys.length);
     socket.socket.terminate();
   });
 
@@ -204,8 +217,7 @@ describe('the disk tier', () => {
     await start('--policy', policy);
     await withClient(async (client) => {
       await fill(client);
-      // If the log thread is starved of CPU, some items are evicted before they are logged.
-      expect(await count(client)).toBeGreaterThan(KEYS * 0.75);
+      expect(await count(client)).toBe(KEYS);
       const { tier } = await stats();
       expect(tier.hits).toBeGreaterThan(KEYS / 4);
       expect(tier.lost).toBe(0);

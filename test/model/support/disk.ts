@@ -45,6 +45,7 @@ export class Disk {
 
   /** Stores the values that the lanes have published and sends their locations to the store. */
   write(rig: Rig): void {
+    rig.store.expectLocations(true);
     const frame = new FrameWriter();
     for (let lane = 0; lane < rig.store.lanes; lane++) {
       for (const feed of rig.store.openFeeds(lane)) {
@@ -97,6 +98,7 @@ export class Disk {
     const rest = done ? [] : rig.lane.takeUnexecuted(rig.nowMs);
     const frame = new FrameWriter();
     const retries: PendingRead[] = [];
+    if (reads.some(({ file }) => file === 0)) this.write(rig);
     for (const read of reads) {
       const record = this.#recordOf(read);
       if (read.blocking) this.blocked++;

@@ -124,6 +124,78 @@ describeBuilds('a tier', (open) => {
     for (let n = 0; n < 300; n++) expect(rig.get(`key ${n}`)).toBe(large(n));
   });
 
+  test.each(variants([...POLICIES]))('keeps what %s evicts ahead of the log', (policy) => {
+    const sizes = { memoryBytes: 4 * MIB, maxValueBytes: 65_536, segmentBytes: 16_384 };
+    const rig = open({ ...sizes, policy, feedBytes: 8 * MIB, tier });
+    rig.store.publish(true);
+    const disk = new Disk(tier.minValueBytes);
+    disk.write(rig);
+    for (let n = 0; n < 6000; n++) {
+      rig.set(`key ${n}`, valueFor(n));
+      if (n % 2 === 0) rig.call({ op: OP.TOUCH, key: `key ${n}`, ttlMs: 3_600_000 });
+    }
+    expect(rig.store.stats().items).toBe(6000);
+    rig.disk = disk;
+    const keys = Array.from({ length: 6000 }, (_, n) => `key ${n}`);
+    // The value is read before it is replaced, although it has to wait for the log.
+    const [read] = rig.run([
+      { op: OP.GET, key: 'key 1' },
+      { op: OP.SET, key: 'key 1', value: valueFor(1), encoding: 1 },
+    ]);
+    expect(textOf(read?.value)).toBe(valueFor(1));
+    expect(keys.filter((key, n) => rig.get(key) !== valueFor(n))).toEqual([]);
+  });
+
+  test('leaves no stub while no log reports locations', () => {
+    const sizes = { memoryBytes: 4 * MIB, maxValueBytes: 65_536, segmentBytes: 16_384 };
+    const rig = open({ ...sizes, feedBytes: 8 * MIB, tier });
+    rig.store.publish(true);
+    for (let n = 0; n < 6000; n++) rig.set(`key ${n}`, valueFor(n));
+    const { evicted, tier: counts } = rig.store.stats();
+    expect([evicted.policy > 0, counts.items]).toEqual([true, 0]);
+  });
+
+  test.each(variants([...POLICIES]))('finds room for stubs when %s keeps much', (policy) => {
+    const sizes = { memoryBytes: 4 * MIB, maxValueBytes: 65_536, segmentBytes: 16_384 };
+    const rig = open({ ...sizes, policy, lanes: 2, feedBytes: MIB, tier });
+    rig.store.publish(true);
+    rig.disk = new Disk(tier.minValueBytes);
+    const words = new BigUint64Array(rig.firstLane.buffer);
+    const at = (name: string): number => rig.arena.constant(name);
+    const lanesAt = new DataView(words.buffer).getUint32(at('H_LANES_AT'), true);
+    const otherEpoch = (lanesAt + at('LANE_BYTES') + at('L_EPOCH')) / 8;
+    let stored = 0;
+    for (let n = 0; n < 8000; n++) {
+      // While another thread is pinned, no cleaned segment becomes free.
+      if (n % 500 === 300) words[otherEpoch] = 1n;
+      const key = `key ${n}`.padEnd(200);
+      if (rig.set(key, valueFor(n)).status === STATUS.OK) stored++;
+      else words[otherEpoch] = 0n;
+      if (n % 4 !== 0) rig.get(key);
+    }
+    expect(stored).toBeLessThan(8000);
+    const { items, evicted } = rig.store.stats();
+    expect(items + evicted.chain).toBe(stored);
+  });
+
+  test('compacts early for the stubs of what sampling evicts', () => {
+    const rig = openTiered(open, 16 * MIB, 'lru');
+    const value = 'v'.repeat(300);
+    for (let from = 0; from < 45_000; from += 100) {
+      const keys = Array.from({ length: 100 }, (_, n) => `key ${from + n}`.padEnd(40));
+      rig.run(keys.map((key) => ({ op: OP.SET, key, value })));
+    }
+    const { items, tier: counts } = rig.store.stats();
+    expect([items, counts.items > 5000]).toEqual([45_000, true]);
+  });
+
+  test('grows a full chain instead of evicting from it', () => {
+    const rig = openTiered(open);
+    for (let n = 0; n < 8000; n++) rig.set(`key ${n}`, valueFor(n));
+    addStubs(rig, 40_000);
+    expect(rig.store.stats()).toMatchObject({ items: 48_000, evicted: { chain: 0 } });
+  });
+
   test('keeps the fingerprint of a value in its stub', () => {
     const rig = openTiered(open);
     const listed = () => rig.call({ op: OP.SCAN, flags: FLAG.PEEK, key: 'first' }).body.slice();

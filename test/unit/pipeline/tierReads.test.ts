@@ -1,6 +1,8 @@
 import { expect, test } from 'vitest';
+import { type BlockLocation, NO_LOCATION } from '../../../src/persistence/format/location.js';
 import { encodeTierRequest } from '../../../src/persistence/tier/locationFrame.js';
 import type { RecordLookup } from '../../../src/persistence/tier/recordReader.js';
+import { ABANDONED, FULL, WalState } from '../../../src/persistence/wal/walState.js';
 import type { TierLink } from '../../../src/pipeline/executor.js';
 import { COUNTER } from '../../../src/pipeline/sharedState.js';
 import { FrameWriter } from '../../../src/protocol/frameWriter.js';
@@ -35,14 +37,15 @@ class TierHarness {
   expiryMs = 0;
   readonly #node: RecordingSession;
 
-  constructor(arenas = 1) {
+  constructor(arenas = 1, walState?: WalState) {
     const read: TierLink['reader']['read'] = (lookup, use) =>
       new Promise((resolve, fail) => {
         const complete = (value: Uint8Array | undefined): void =>
           resolve(value === undefined ? undefined : use(value));
         this.reads.push({ lookup, complete, fail });
       });
-    this.harness = new PipelineHarness(arenas, 64 * MIB, MIB, undefined, { read });
+    const log = walState && { walState, secrets: [] };
+    this.harness = new PipelineHarness(arenas, 64 * MIB, MIB, log, { read });
     this.#node = this.harness.session();
     this.#node.principal = BACKUP;
   }
@@ -60,6 +63,14 @@ class TierHarness {
     this.harness.pipeline.submit(this.#node, concat(stubs));
     this.harness.timers.runUntilIdle();
     expect(this.#node.responses.map(({ status }) => status)).toEqual(keys.map(() => 0));
+  }
+
+  /** Changes the location of a stub. */
+  locate(key: string, location: BlockLocation): void {
+    const frame = new FrameWriter();
+    encodeTierRequest(frame, OP_LOCATE, { key: Buffer.from(key), version: VERSION }, location);
+    this.harness.pipeline.submit(this.#node, frame.frame());
+    this.harness.timers.runUntilIdle();
   }
 
   send(session: RecordingSession, ...requests: Request[]): void {
@@ -280,21 +291,51 @@ test('a value relocated during the read is read from its new location', async ()
   disk.addStubs('a');
   const session = disk.harness.session();
   disk.send(session, get(1, 'a'));
-  const frame = new FrameWriter();
-  encodeTierRequest(
-    frame,
-    OP_LOCATE,
-    { key: Buffer.from('a'), version: VERSION },
-    { file: 9, offset: 800 },
-  );
-  const node = disk.harness.session();
-  node.principal = BACKUP;
-  disk.harness.pipeline.submit(node, frame.frame());
-  disk.harness.timers.runUntilIdle();
+  disk.locate('a', { file: 9, offset: 800 });
   await disk.serve(() => undefined);
   expect(disk.reads[0]?.lookup).toMatchObject({ file: 9, offset: 800 });
   await disk.serve();
   expect(seen(session)).toEqual([[1, 0, valueFor('a').toString()]]);
+});
+
+/** Sends a read and then a write of a key that was evicted before the log wrote it. */
+async function readUnlogged() {
+  const walState = WalState.create();
+  const disk = new TierHarness(1, walState);
+  disk.addStubs('a');
+  disk.locate('a', NO_LOCATION);
+  const session = disk.harness.session();
+  const earlier = walState.beginCommit();
+  disk.send(session, get(1, 'a'), set(2, 'a', 'later'));
+  walState.markLocated(earlier);
+  await disk.serve();
+  expect([disk.reads, session.responses]).toEqual([[], []]);
+  const responses = async (): Promise<unknown[]> => {
+    while (session.responses.length < 2) await disk.serve();
+    return inOrder(session);
+  };
+  return { walState, disk, responses };
+}
+
+test('a read waits for the commit that gives its value a location', async () => {
+  const { walState, disk, responses } = await readUnlogged();
+  const commit = walState.beginCommit();
+  disk.locate('a', { file: 9, offset: 800 });
+  walState.markLocated(commit);
+  expect(await responses()).toEqual([
+    [1, STATUS.OK, valueFor('a').toString()],
+    [2, STATUS.OK, undefined],
+  ]);
+  expect(disk.harness.counters[COUNTER.tierLost]).toBe(0);
+});
+
+test.each([
+  ['fails if the disk is full', FULL, STATUS.INTERNAL],
+  ['misses if the log is abandoned', ABANDONED, STATUS.NOT_FOUND],
+] as const)('a read that waits for the log %s', async (_, logStatus, status) => {
+  const { walState, responses } = await readUnlogged();
+  walState.status = logStatus;
+  expect((await responses())[0]).toEqual([1, status, undefined]);
 });
 
 test('a session with many reads is paused, and a closed one is skipped', async () => {
