@@ -4,6 +4,7 @@ import type { Flags } from '../config/layers.js';
 import { environmentVariable, toCamelCase } from '../config/layers.js';
 import { formatSettings, type LoadedConfig, loadConfig } from '../config/load.js';
 import { getSetting, SETTING_NAMES, SETTING_TOPICS, type SettingName } from '../config/settings.js';
+import type { Rule } from '../config/validation.js';
 import type { CliCommand, Shell } from './context.js';
 
 /** Parsed flags of `serve`, `dev` and `config`: one per setting, plus `config`. */
@@ -63,6 +64,10 @@ export function extractSettings(options: SettingFlags): Record<string, string> {
 }
 
 /** Loads the configuration from flags, environment and file. Throws `InputError`. */
-export function loadCliConfig({ flags, environment }: Shell<SettingFlags>): LoadedConfig {
-  return loadConfig({ flags: extractSettings(flags) as Flags, environment, file: flags.config });
+export function loadCliConfig(
+  { flags, environment }: Shell<SettingFlags>,
+  rules: readonly Rule[] = [],
+): LoadedConfig {
+  const file = flags.config;
+  return loadConfig({ flags: extractSettings(flags) as Flags, environment, file, rules });
 }

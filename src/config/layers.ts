@@ -1,6 +1,6 @@
 /**
  * Configuration layers: the raw settings given by flags, environment variables and a YAML file.
- * Each layer rejects unknown names; values are validated later, when the layers are resolved.
+ * Each layer adds unknown names to `problems`. Values are validated when the layers are resolved.
  */
 
 import { createRequire } from 'node:module';
@@ -40,18 +40,19 @@ export function toCamelCase(name: string): string {
   return name.replace(/-(\w)/g, (_, letter: string) => letter.toUpperCase());
 }
 
-/** Settings from the command line or a calling program. Throws `InputError`. */
-export function flagLayer(flags: Flags): Layer {
+/** Settings from the command line or a calling program. */
+export function flagLayer(flags: Flags, problems: string[]): Layer {
   const layer = new Map<string, RawSetting>();
   for (const [key, value] of Object.entries(flags)) {
     const name = SETTING_NAMES.find((known) => known === key || toCamelCase(known) === key);
     // Programmatic callers can pass keys that the type checker did not see.
     if (name === undefined) {
       const names = /[A-Z]/.test(key) ? SETTING_NAMES.map(toCamelCase) : SETTING_NAMES;
-      throw new InputError(`unknown setting "${key}"${didYouMean(key, names)}`);
+      problems.push(`unknown setting "${key}"${didYouMean(key, names)}`);
+      continue;
     }
     if (value === undefined) continue;
-    if (layer.has(name)) throw new InputError(`set ${name} or ${toCamelCase(name)}, not both`);
+    if (layer.has(name)) problems.push(`set ${name} or ${toCamelCase(name)}, not both`);
     layer.set(name, { value, origin: { kind: 'flag', label: `flag --${name}` } });
   }
   return layer;
@@ -99,8 +100,7 @@ function isSettingVariable(name: string, value: string): boolean {
   return !isServiceLink(name, value);
 }
 
-/** Throws `InputError` for an unknown `ORLOP_` variable. */
-export function environmentLayer(environment: Environment): Layer {
+export function environmentLayer(environment: Environment, problems: string[]): Layer {
   const names = new Map(SETTING_NAMES.map((name) => [environmentVariable(name), name]));
   const layer = new Map<string, RawSetting>();
   for (const [variable, value] of Object.entries(environment)) {
@@ -108,7 +108,8 @@ export function environmentLayer(environment: Environment): Layer {
     const name = names.get(variable);
     if (name === undefined) {
       const hint = didYouMean(variable, [...names.keys(), ...NON_SETTINGS]);
-      throw new InputError(`unknown environment variable ${variable}${hint}`);
+      problems.push(`unknown environment variable ${variable}${hint}`);
+      continue;
     }
     const label = `environment ${variable}`;
     layer.set(name, { value, origin: { kind: 'environment', label } });
@@ -152,17 +153,16 @@ function describeKey(key: string, index: number): string {
   return /^[\w-]{1,30}$/.test(key) ? `"${key}"` : `number ${index + 1}`;
 }
 
-/** Throws `InputError` for an unknown key or an unreadable file. */
-export function fileLayer(path: string): Layer {
+/** Throws `InputError` if the file cannot be read or parsed. */
+export function fileLayer(path: string, problems: string[]): Layer {
   const layer = new Map<string, RawSetting>();
   const origin = { kind: 'file', label: `file ${path}` } as const;
   const entries = Object.entries(parseYaml(readFile(path, 'configuration file'), path));
   for (const [index, [key, value]] of entries.entries()) {
     if (!SETTING_NAMES.some((name) => name === key)) {
       const hint = didYouMean(key, SETTING_NAMES);
-      throw new InputError(`unknown key ${describeKey(key, index)} in ${path}${hint}`);
-    }
-    if (value !== null) layer.set(key, { value, origin });
+      problems.push(`unknown key ${describeKey(key, index)} in ${path}${hint}`);
+    } else if (value !== null) layer.set(key, { value, origin });
   }
   return layer;
 }

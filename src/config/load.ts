@@ -1,10 +1,14 @@
 /**
  * Resolves settings into a `Config`. The layers, in order of precedence, are flags, environment,
  * file and defaults. The first layer that contains a setting determines its value.
+ *
+ * One error lists all problems. A rule that reads an invalid setting ends with the problem of that
+ * setting, which is listed once, so no rule complains of a value that the user did not intend.
  */
 
-import { InputError } from '../base/errors.js';
+import { InputError, messageOf } from '../base/errors.js';
 import { parseHostPort } from '../base/hosts.js';
+import { mapAll, runAll, throwProblems } from '../base/problems.js';
 import type { ClusterConfig, Config, Origin, ProcessBudget, ResolvedSetting } from './config.js';
 import { ORIGINS, PORT_PROTOCOLS, type ProtocolPorts } from './config.js';
 import { toDiscoveryConfig } from './discoverySettings.js';
@@ -26,8 +30,8 @@ import { readSecretFile, readTokenFile } from './readFile.js';
 import { toRemoteConfigs } from './remoteSettings.js';
 import { toJwtConfig } from './securitySettings.js';
 import { defaultOf, getSetting, SETTING_NAMES, type SettingName, type Values } from './settings.js';
-import { checkPlaintext, toTlsConfig } from './tlsSettings.js';
-import { advertisedGossipPort, mayGossip, validateSettings } from './validation.js';
+import { toTlsConfig } from './tlsSettings.js';
+import { advertisedGossipPort, mayGossip, RULES, type Rule } from './validation.js';
 
 export function formatValue({ name, value }: EffectiveSetting): string {
   if (value === undefined) return '';
@@ -50,6 +54,8 @@ export interface ConfigSources {
   /** Path of a YAML file; overrides `ORLOP_CONFIG`. */
   readonly file?: string | undefined;
   readonly machine?: Machine;
+  /** Further rules, whose problems are reported with the others. */
+  readonly rules?: readonly Rule[];
 }
 
 export interface EffectiveSetting extends ResolvedSetting {
@@ -65,12 +71,21 @@ export interface LoadedConfig {
 const DEFAULT_ORIGIN: Origin = { kind: 'default', label: 'default' };
 
 /** Merges the layers, of which a later one overrides the earlier ones. */
-function readLayers(sources: ConfigSources): Layer {
+function readLayers(sources: ConfigSources, problems: string[]): Layer {
   const environment = sources.environment ?? {};
   const path = sources.file ?? environment.ORLOP_CONFIG;
-  const flags = flagLayer(sources.flags ?? {});
-  const variables = environmentLayer(environment);
-  return new Map([...(path ? fileLayer(path) : []), ...variables, ...flags]);
+  const flags = flagLayer(sources.flags ?? {}, problems);
+  const overrides = new Map([...environmentLayer(environment, problems), ...flags]);
+  try {
+    return new Map([...(path ? fileLayer(path, problems) : []), ...overrides]);
+  } catch (error) {
+    // Without the file, no rule can be judged, but the other layers' names and values can.
+    runAll([
+      () => throwProblems([...problems, messageOf(error)]),
+      () => mapAll([...overrides], ([name, raw]) => validate(name as SettingName, raw)),
+    ]);
+    throw error;
+  }
 }
 
 /** Throws `InputError`. */
@@ -83,9 +98,10 @@ export function validate(name: SettingName, raw: RawSetting): EffectiveSetting {
 }
 
 function planMemoryFor(layer: Layer, machine: Machine): MemoryPlan {
+  // An invalid value is reported later, with the others.
   const given = <Name extends SettingName>(name: Name): Values[Name] | undefined => {
     const raw = layer.get(name);
-    return raw && (validate(name, raw).value as Values[Name]);
+    return raw && (getSetting(name).schema.safeParse(raw.value).data as Values[Name] | undefined);
   };
   return planMemory(machine, {
     memoryBytes: given('memory'),
@@ -96,35 +112,55 @@ function planMemoryFor(layer: Layer, machine: Machine): MemoryPlan {
   });
 }
 
-function resolveSetting(name: SettingName, layer: Layer, plan: MemoryPlan): EffectiveSetting {
-  const raw = layer.get(name);
-  if (raw !== undefined) return validate(name, raw);
-  return { name, value: defaultOf(name, plan), origin: DEFAULT_ORIGIN };
+/** The secrets that can be read from the file in their `-file` setting. */
+const SECRET_READERS: Readonly<Record<string, (path: string) => string>> = {
+  'auth-token': readTokenFile,
+  'cluster-key': readSecretFile,
+  'remote-key': readSecretFile,
+  'consul-token': readTokenFile,
+  'log-loki-token': readTokenFile,
+};
+
+/** Lower for a layer of higher precedence. */
+function rankOf(raw: RawSetting | undefined): number {
+  return ORIGINS.indexOf(raw?.origin.kind ?? 'default');
 }
 
-/**
- * Reads a secret from its `-file` setting. If a higher-precedence layer gives the secret directly,
- * the file setting is cleared so that the file is not read later either.
- */
-function resolveSecret(
-  resolved: Map<SettingName, EffectiveSetting>,
-  name: 'auth-token' | 'cluster-key' | 'remote-key' | 'consul-token' | 'log-loki-token',
-  read: (path: string) => string,
-): void {
-  const file = resolved.get(`${name}-file`);
-  const secret = resolved.get(name);
-  if (typeof file?.value !== 'string' || secret === undefined) return;
-  const rank = ({ origin }: EffectiveSetting): number => ORIGINS.indexOf(origin.kind);
-  if (rank(secret) < rank(file)) {
-    resolved.set(file.name, { ...secret, name: file.name, value: undefined });
-    return;
-  }
-  if (rank(secret) === rank(file)) {
+/** A secret from its file, unless a layer of higher precedence gives it directly. */
+function readSecret(name: SettingName, layer: Layer): RawSetting | undefined {
+  const read = SECRET_READERS[name];
+  const secret = layer.get(name);
+  const file = layer.get(`${name}-file`);
+  if (read === undefined || file === undefined || rankOf(secret) < rankOf(file)) return secret;
+  if (rankOf(secret) === rankOf(file))
     throw new InputError(`set ${name} or ${name}-file, not both`);
+  const path = validate(`${name}-file` as SettingName, file).value as string;
+  const label = `${file.origin.label}, read from ${path}`;
+  return { value: read(path).trim(), origin: { kind: file.origin.kind, label } };
+}
+
+/** Throws `InputError`. */
+function resolveSetting(name: SettingName, layer: Layer, plan: MemoryPlan): EffectiveSetting {
+  const raw = readSecret(name, layer);
+  if (raw === undefined) return { name, value: defaultOf(name, plan), origin: DEFAULT_ORIGIN };
+  // The setting of an overridden secret file is cleared, so that the node does not read it later.
+  const [, stem = ''] = /^(.+)-file$/.exec(name) ?? [];
+  const secret = stem in SECRET_READERS ? layer.get(stem) : undefined;
+  if (secret && rankOf(secret) < rankOf(raw))
+    return { name, value: undefined, origin: secret.origin };
+  return validate(name, raw);
+}
+
+/** Runs `step` once, and returns a function that repeats its result or its error. */
+function settle<Result>(step: () => Result): () => Result {
+  try {
+    const result = step();
+    return () => result;
+  } catch (error) {
+    return () => {
+      throw error;
+    };
   }
-  const label = `${file.origin.label}, read from ${file.value}`;
-  const value = read(file.value).trim();
-  resolved.set(name, validate(name, { value, origin: { kind: file.origin.kind, label } }));
 }
 
 /** An object with `key`, or an empty one if `value` is undefined. */
@@ -241,27 +277,30 @@ export function configOf(settings: readonly EffectiveSetting[], budget: ProcessB
   const entries = settings.map(({ name, value }) => [name, value]);
   // Every setting is present and has passed the schema that `Values` is derived from.
   const values = Object.fromEntries(entries) as Values;
-  validateSettings(values, budget.limitBytes);
-  const config = { ...toConfig(values, budget), settings };
-  checkPlaintext(config);
-  return config;
+  mapAll(RULES, (rule) => rule(values, budget.limitBytes));
+  return { ...toConfig(values, budget), settings };
 }
 
-/** Loads and validates the configuration. Throws `InputError`. */
+/** Loads and validates the configuration. Throws one `InputError` with all of its problems. */
 export function loadConfig(sources: ConfigSources): LoadedConfig {
-  const layer = readLayers(sources);
+  const problems: string[] = [];
+  const layer = readLayers(sources, problems);
   const plan = planMemoryFor(layer, sources.machine ?? detectMachine());
-  const resolved = new Map(SETTING_NAMES.map((name) => [name, resolveSetting(name, layer, plan)]));
-  resolveSecret(resolved, 'auth-token', readTokenFile);
-  resolveSecret(resolved, 'cluster-key', readSecretFile);
-  resolveSecret(resolved, 'remote-key', readSecretFile);
-  resolveSecret(resolved, 'consul-token', readTokenFile);
-  resolveSecret(resolved, 'log-loki-token', readTokenFile);
-  const settings = [...resolved.values()];
-  const config = configOf(settings, plan.budget);
-  const keyFile = resolved.get('data-key-file')?.value;
-  const dataKeys = typeof keyFile === 'string' ? readKeyFile(keyFile) : undefined;
-  return { config: { ...config, ...optional('dataKeys', dataKeys) }, settings };
+  const values = {} as Values;
+  const resolvers = SETTING_NAMES.map((name) => {
+    const resolve = settle(() => resolveSetting(name, layer, plan));
+    Object.defineProperty(values, name, { get: () => resolve().value });
+    return resolve;
+  });
+  const rules = [...RULES, ...(sources.rules ?? [])];
+  const [, settings, , dataKeys] = runAll([
+    () => throwProblems(problems),
+    () => runAll(resolvers),
+    () => mapAll(rules, (rule) => rule(values, plan.budget.limitBytes)),
+    () => (values['data-key-file'] ? readKeyFile(values['data-key-file']) : undefined),
+  ]);
+  const config = { ...toConfig(values, plan.budget), settings, ...optional('dataKeys', dataKeys) };
+  return { config, settings };
 }
 
 /**

@@ -1,6 +1,7 @@
 /** The setting `quota`, such as `1=256mb,2=512mb:noeviction`. */
 import { DATABASE_RULE, isDatabase, QUOTA_MODES, type Quota } from '../base/databases.js';
 import { InputError } from '../base/errors.js';
+import { mapAll } from '../base/problems.js';
 import { formatSize, KIB, parseSize } from '../base/sizes.js';
 
 /** Above this share of memory, the cleaner spends its time moving protected items. */
@@ -25,7 +26,7 @@ function parseQuota(text: string): Quota {
 /** Throws `InputError` if a quota is malformed or repeated, or if they do not fit the memory. */
 export function parseQuotas(text: string | undefined, memoryBytes: number): Quota[] | undefined {
   if (text === undefined) return undefined;
-  const quotas = text.split(',').map(parseQuota);
+  const quotas = mapAll(text.split(','), parseQuota);
   const numbers = quotas.map(({ database }) => database);
   const repeated = numbers.find((database, at) => numbers.indexOf(database) !== at);
   if (repeated !== undefined) throw new InputError(`quota lists database ${repeated} twice`);

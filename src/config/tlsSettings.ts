@@ -36,8 +36,12 @@ export function toTlsConfig(values: ValuesOf<typeof tlsSettings>): TlsConfig | u
   );
 }
 
+interface PlaintextOptions extends Pick<Config, 'host' | 'allowPlaintext'> {
+  readonly tls?: TlsConfig | undefined;
+}
+
 /** Throws `InputError` if other machines would connect without TLS, unless that is allowed. */
-export function checkPlaintext({ host, tls, allowPlaintext }: Config): void {
+export function checkPlaintext({ host, tls, allowPlaintext }: PlaintextOptions): void {
   if (tls !== undefined || allowPlaintext === true || isLoopback(host)) return;
   throw new InputError(
     `refusing to listen on ${host} without TLS: credentials and data would cross the network ` +

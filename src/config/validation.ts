@@ -6,8 +6,13 @@ import { parseHostPort } from '../base/hosts.js';
 import { formatSize, MIB } from '../base/sizes.js';
 import { checkProtectedMode, isLoopback } from './bindAddress.js';
 import { ARENAS_MAX, laneBytes, PORT_PROTOCOLS } from './config.js';
+import { toDiscoveryConfig } from './discoverySettings.js';
+import { toLogOutputs } from './logSettings.js';
+import { parseQuotas } from './quotas.js';
+import { toRemoteConfigs } from './remoteSettings.js';
 import { toJwtConfig } from './securitySettings.js';
 import type { Values } from './settings.js';
+import { checkPlaintext, toTlsConfig } from './tlsSettings.js';
 
 const PAGE_BYTES = 65_536;
 /**
@@ -199,19 +204,39 @@ function checkLostMajority(values: Values): void {
   throw new InputError('on-lost-majority can be continue only with the strategy multi-master');
 }
 
-export function validateSettings(values: Values, limitBytes: number): void {
+function checkAuthentication(values: Values): void {
   const { host, 'auth-token': authToken, 'users-file': usersFile } = values;
   checkProtectedMode({ host, authToken, usersFile, jwt: toJwtConfig(values) });
-  checkGossip(values);
-  checkAdvertised(values);
-  checkMemory(values);
-  checkMemberLimit(values, limitBytes);
-  checkTier(values);
-  checkFitsFrame(values, 'max-pipelined');
-  checkFitsFrame(values, 'max-backpressure');
-  checkPorts(values);
-  checkKeys(values);
-  checkFsync(values);
-  checkUnsharded(values);
-  checkLostMajority(values);
 }
+
+function checkEncryption(values: Values): void {
+  const { host, 'allow-plaintext': allowPlaintext } = values;
+  checkPlaintext({ host, allowPlaintext, tls: toTlsConfig(values) });
+}
+
+/** Throws `InputError`. `limitBytes` is the memory limit of the process. */
+export type Rule = (values: Values, limitBytes: number) => unknown;
+
+/** Every rule between settings, including those that the conversions to a `Config` apply. */
+export const RULES: readonly Rule[] = [
+  checkAuthentication,
+  toJwtConfig,
+  checkEncryption,
+  toTlsConfig,
+  checkGossip,
+  checkAdvertised,
+  checkMemory,
+  checkMemberLimit,
+  ({ quota, memory }) => parseQuotas(quota, memory),
+  checkTier,
+  (values) => checkFitsFrame(values, 'max-pipelined'),
+  (values) => checkFitsFrame(values, 'max-backpressure'),
+  checkPorts,
+  checkKeys,
+  checkFsync,
+  checkUnsharded,
+  checkLostMajority,
+  toDiscoveryConfig,
+  toRemoteConfigs,
+  toLogOutputs,
+];

@@ -23,7 +23,11 @@ export interface SecurityPolicy {
   readonly requiresCertificate?: boolean;
 }
 
-export type PolicyConfig = Pick<Config, 'authToken' | 'usersFile' | 'firewallFile' | 'jwt' | 'tls'>;
+export type PolicyConfig = {
+  readonly [Field in 'authToken' | 'usersFile' | 'firewallFile' | 'jwt' | 'tls']?:
+    | Config[Field]
+    | undefined;
+};
 
 interface PolicyFile {
   readonly description: string;

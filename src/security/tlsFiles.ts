@@ -5,6 +5,7 @@
 import { createPrivateKey, type KeyObject, X509Certificate } from 'node:crypto';
 import { createSecureContext } from 'node:tls';
 import { InputError, messageOf } from '../base/errors.js';
+import { runAll } from '../base/problems.js';
 import type { TlsConfig } from '../config/config.js';
 import { readFile } from '../config/readFile.js';
 
@@ -98,8 +99,11 @@ function readAuthorities(path: string, nowMs: number): string {
 /** Throws `InputError` with the file, the line and the remedy, and never with key material. */
 export function loadTlsFiles(config: TlsConfig, nowMs: number): TlsCredentials {
   const { certFile, keyFile, caFile, clientAuth } = config;
-  const chain = readCertificates(certFile, 'TLS certificate file');
-  const key = readKey(keyFile);
+  const [chain, key, ca] = runAll([
+    () => readCertificates(certFile, 'TLS certificate file'),
+    () => readKey(keyFile),
+    () => (caFile === undefined ? undefined : readAuthorities(caFile, nowMs)),
+  ]);
   const [leaf] = chain;
   if (!leaf.certificate.checkPrivateKey(key)) {
     throw new InputError(
@@ -112,7 +116,6 @@ export function loadTlsFiles(config: TlsConfig, nowMs: number): TlsCredentials {
   // Clients may have another path than through an expired issuer, so only the leaf is checked.
   const problem = validityProblem(leaf, nowMs);
   if (problem !== undefined) throw new InputError(problem);
-  const ca = caFile === undefined ? undefined : readAuthorities(caFile, nowMs);
   const credentials = {
     cert: toPem(chain),
     key: key.export({ type: 'pkcs8', format: 'pem' }).toString(),

@@ -2,6 +2,7 @@
 import type * as Yaml from 'yaml';
 import { z } from 'zod';
 import { InputError } from '../base/errors.js';
+import { errorOf } from '../base/problems.js';
 import { didYouMean } from '../base/suggestion.js';
 import { STRINGS_ONLY, yaml } from '../config/layers.js';
 
@@ -80,9 +81,11 @@ export function parseYamlFile<Value>(text: string, file: string, schema: z.ZodTy
     throw new InputError(`${file}, line 1: the file is empty. If that is intended, write {}.`);
   const result = schema.safeParse(contents);
   if (result.success) return result.data;
-  const issue = result.error.issues[0] as z.core.$ZodIssue;
-  const unknownKey = issue.code === 'unrecognized_keys' ? issue.keys.slice(0, 1) : [];
-  const line = lineAt(text, offsetOf(document, [...issue.path, ...unknownKey]));
-  const where = issue.path.filter((step) => typeof step === 'string').join('.');
-  throw new InputError(`${file}, line ${line}: ${where && `${where}: `}${issue.message}`);
+  const problems = result.error.issues.map((issue) => {
+    const where = issue.path.filter((step) => typeof step === 'string').join('.');
+    const unknownKey = issue.code === 'unrecognized_keys' ? issue.keys.slice(0, 1) : [];
+    const line = lineAt(text, offsetOf(document, [...issue.path, ...unknownKey]));
+    return `${file}, line ${line}: ${where && `${where}: `}${issue.message}`;
+  });
+  throw errorOf(problems);
 }

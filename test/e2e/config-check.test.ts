@@ -36,3 +36,20 @@ it.each([
   expect(stderr).toContain(message);
   expect(stderr).not.toContain(SECRET);
 });
+
+it.each([['serve'], ['dev'], ['config', '--check']])(
+  '%s lists the problems of the settings and of their files in one run',
+  async (...command) => {
+    const users = join(temp.root, 'users.yaml');
+    writeFileSync(users, 'users:\n  a: {roles: reader}\n  b: {roles: writer}\n');
+    const files = ['tls-cert', 'tls-key', 'firewall-file', 'cluster-key-file', 'data-key-file'];
+    const flags = files.flatMap((name) => [`--${name}`, `/nonexistent/${name}`]);
+    const args = [...command, ...flags, '--users-file', users, '--memory', 'lots'];
+    const { code, stderr } = await orlop(args, { variables: { ORLOP_THREDS: '1' } });
+    expect(code).toBe(2);
+    expect(stderr).toMatch(/^orlop: 10 problems:\n( {2}- .+\n){10}$/);
+    const expected = ['ORLOP_THREDS', 'memory: ', 'line 2', 'line 3', 'Set data-dir'];
+    for (const text of expected) expect(stderr).toContain(text);
+    for (const name of files) expect(stderr).toContain(`/nonexistent/${name}: no such file`);
+  },
+);

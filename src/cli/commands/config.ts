@@ -1,11 +1,9 @@
 /** `orlop config`: prints or validates a configuration. Its subcommands talk to running nodes. */
-import { systemClock } from '../../base/clock.js';
 import { formatSettings } from '../../config/load.js';
 import { budgetWarning } from '../../config/processBudget.js';
 import { storeOptions } from '../../persistence/storeOptions.js';
-import { loadPolicy } from '../../security/securityPolicy.js';
-import { loadTlsFiles } from '../../security/tlsFiles.js';
 import { Store } from '../../store/store.js';
+import { loadCheckedConfig } from '../checkedConfig.js';
 import { type CliCommand, printResult, type Shell, warn } from '../context.js';
 import { defineNodeSettings } from '../nodeSettings.js';
 import { addSettingFlags, loadCliConfig, type SettingFlags } from '../settingFlags.js';
@@ -27,9 +25,7 @@ Precedence: flags, then environment variables (ORLOP_MAX_VALUE), then the file, 
 type ConfigFlags = SettingFlags & { readonly check?: boolean };
 
 function check(shell: Shell<ConfigFlags>): void {
-  const { config } = loadCliConfig(shell);
-  loadPolicy(config);
-  if (config.tls !== undefined) loadTlsFiles(config.tls, systemClock.nowMs());
+  const config = loadCheckedConfig(shell);
   // Only the core knows whether the threads and quotas fit. An empty store takes little memory.
   Store.create(storeOptions(config, config.threads));
   const warning = budgetWarning(config);
@@ -49,7 +45,7 @@ export function define(command: CliCommand): void {
   defineNodeSettings(command.enablePositionalOptions());
   addSettingFlags(command)
     .description('Shows the effective value of each node setting and its origin.')
-    .option('--check', 'only validate the settings and the secret files that they name')
+    .option('--check', 'only list all problems of the settings and of the files that they name')
     .option('--json', 'print JSON')
     .addHelpText('after', EXAMPLES)
     .handle((shell: Shell<ConfigFlags>) => (shell.flags.check ? check : show)(shell));

@@ -6,6 +6,7 @@ import { VERSION } from '../../base/version.js';
 import { type Config, PORT_PROTOCOLS } from '../../config/config.js';
 import type { SettingName } from '../../config/settings.js';
 import { shutdownTimeoutMs } from '../../config/shutdownTimes.js';
+import { loadCheckedConfig } from '../checkedConfig.js';
 import { type CliCommand, print, type RunningNode, type Shell, warn } from '../context.js';
 import { EXIT } from '../exitCodes.js';
 import { jsonText } from '../formatValue.js';
@@ -111,7 +112,7 @@ function ignoreStdoutErrors({ stdout }: Shell): void {
 
 /** Runs a local cluster of `--nodes` nodes, passing the other flags to each. */
 export async function serveLocalCluster(shell: Shell<SettingFlags>): Promise<void> {
-  const { config } = loadCliConfig(shell);
+  const config = loadCheckedConfig(shell);
   const assigned = ASSIGNED_SETTINGS.find((name) => name in extractSettings(shell.flags));
   if (assigned !== undefined)
     throw new InputError(`--${assigned} cannot be set for a local cluster`);
@@ -125,7 +126,7 @@ export async function serveLocalCluster(shell: Shell<SettingFlags>): Promise<voi
 async function serve(shell: Shell<SettingFlags>): Promise<void> {
   if (shell.flags.nodes !== undefined) return serveLocalCluster(shell);
   const load = (): Config => loadCliConfig(shell).config;
-  const config = load();
+  const config = loadCheckedConfig(shell);
   ignoreStdoutErrors(shell);
   const start = async (): Promise<RunningNode> => {
     const node = await shell.startNode(config);

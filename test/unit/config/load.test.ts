@@ -2,10 +2,12 @@ import { chmodSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { SUPPORTED_VERSIONS } from '../../../src/base/clusterVersion.js';
+import { InputError, messageOf } from '../../../src/base/errors.js';
 import { packageFile } from '../../../src/base/packageRoot.js';
 import { feedBytes } from '../../../src/config/config.js';
 import type { Flags } from '../../../src/config/layers.js';
 import {
+  type ConfigSources,
   configFromFlags,
   formatSettings,
   type LoadedConfig,
@@ -516,5 +518,42 @@ describe('cluster settings', () => {
   it('require a valid gossip port', () => {
     expect(() => configured({ port: '65535' })).toThrow(/set gossip-port/);
     expect(configured({ port: '65535', 'gossip-port': '7701' }).gossipPort).toBe(7701);
+  });
+});
+
+describe('a configuration with several problems', () => {
+  function problemsOf(sources: ConfigSources): string[] {
+    try {
+      loadConfig({ machine, ...sources });
+      return [];
+    } catch (error) {
+      expect(error).toBeInstanceOf(InputError);
+      return messageOf(error).split('\n  - ');
+    }
+  }
+  const containing = (...texts: string[]) => texts.map((text) => expect.stringContaining(text));
+
+  it('has all of them in one error, from every layer', () => {
+    const file = write('many.yaml', 'memroy: 1gb\nprot: 1\nfsync: always\npolicy: best\n');
+    const environment = { ORLOP_ZOEN: 'a', ORLOP_THREADS: 'many' };
+    const flags = { host: '0.0.0.0', join: '10.0.0.1:7701', quota: '99=1mb,1=1mb:keep' };
+    const [title, ...problems] = problemsOf({ file, environment, flags });
+    const expected = containing(
+      ...['"memroy"', '"prot"', 'ORLOP_ZOEN', 'policy: ', 'threads: ', 'Set data-dir'],
+      ...['without an auth token', 'without TLS', 'without a cluster key', '"99=1mb"', ':keep"'],
+    );
+    expect(problems).toEqual(expect.arrayContaining(expected));
+    expect(title).toBe(`${expected.length} problems:`);
+  });
+
+  it('has none that only follows from an invalid setting', () => {
+    const secrets = { authToken: 'two words', clusterKeyFile: '/nonexistent' };
+    const flags = { ...secrets, host: '0.0.0.0', allowPlaintext: true, join: '10.0.0.1:7701' };
+    expect(problemsOf({ flags })).toEqual(containing('2 problems', 'auth-token: ', '/nonexistent'));
+  });
+
+  it('has none that only follows from an unreadable file', () => {
+    const sources = { file: '/nonexistent', flags: { host: '0.0.0.0', port: 'x' } };
+    expect(problemsOf(sources)).toEqual(containing('2 problems', '/nonexistent', 'port: '));
   });
 });
