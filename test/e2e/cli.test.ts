@@ -335,10 +335,18 @@ describe('help', () => {
     }
   });
 
+  it('groups the commands', async () => {
+    const { stdout } = await run(['--help']);
+    expect(stdout).toMatch(/^Run nodes:\n {2}serve /m);
+    expect(stdout).toMatch(/^Read and write keys:\n {2}get /m);
+    expect(stdout).not.toContain('Commands:');
+  });
+
   it('groups the settings by topic, and shows a default once', async () => {
     const { stdout } = await run(['serve', '--help']);
     const topics = SETTING_TOPICS.map(({ title }) => `${title}:`);
-    expect(stdout.match(/^\w[\w ]+:$/gm)).toEqual(['Options:', ...topics, 'Examples:']);
+    expect(stdout.match(/^\w[\w ]+:$/gm)).toEqual(['Examples:', 'Options:', ...topics]);
+    expect(stdout).toMatch(/^Examples:\n/);
     expect(stdout).toMatch(/^Persistence:\n {2}--data-dir /m);
     const help = stdout.replace(/\s+/g, ' ');
     expect(help).toContain('0 picks a free one (default: 7700) [ORLOP_PORT]');

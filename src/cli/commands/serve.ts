@@ -19,17 +19,19 @@ import {
 } from '../settingFlags.js';
 import { type Service, serveUntilSignal } from '../shutdown.js';
 
-const EXAMPLES = `
-Examples:
+/** These come first in the help, because the list of settings fills several screens. */
+const EXAMPLES = `Examples:
   orlop serve                                 on 127.0.0.1:7700
-  orlop serve --memory 512mb --threads 2
-  orlop serve --config examples/config/prod.yaml --port 7701
-  ORLOP_AUTH_TOKEN=… orlop serve --host 0.0.0.0 --tls-cert cert.pem --tls-key key.pem
+  orlop serve --memory 512mb --data-dir data  keeps its keys over a restart
+  orlop serve --resp-port 6379                also for Redis clients
   orlop serve --nodes 3                       a cluster of three on this machine, see orlop dev
+  orlop serve --config orlop.yaml --name cache-1 --host 10.0.0.1
+                                              one node of a cluster, see docs/guides/production.md
 
+"orlop config" takes the same flags and shows the settings; with --check it lists their problems.
 SIGTERM and SIGINT drain in-flight requests and exit with 0. A further one exits immediately.
 SIGHUP reloads the configuration file.
-"orlop config" takes the same flags and shows the effective settings.`;
+`;
 
 function nodeUrl(config: Config, port: number): string {
   const host = config.host.includes(':') ? `[${config.host.replace(/[[\]]/g, '')}]` : config.host;
@@ -142,6 +144,6 @@ async function serve(shell: Shell<SettingFlags>): Promise<void> {
 export function define(command: CliCommand): void {
   addNodesFlag(addSettingFlags(command))
     .description('Runs a node that serves WebSocket and HTTP on one port.')
-    .addHelpText('after', EXAMPLES)
+    .addHelpText('before', EXAMPLES)
     .handle(serve);
 }
