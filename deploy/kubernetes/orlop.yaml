@@ -1,5 +1,5 @@
 # Generated from deploy/helm/orlop by `npm run generate -- manifests`. Do not edit.
-# The namespace and the Secrets must exist: see docs/deployment/kubernetes.md.
+# The namespace and the Secrets must exist: see docs/guides/production.md.
 ---
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
@@ -32,6 +32,7 @@ spec:
         - podSelector: {}
       ports:
         - {port: 7700, protocol: TCP}
+        - {port: 6379, protocol: TCP}
     - from:
         - podSelector:
             matchLabels:
@@ -88,6 +89,8 @@ data:
     cluster: orlop
     max-value: 1mb
     memory: 554mb
+    quota: 2=256Mi:noeviction
+    unsharded-databases: 2
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
@@ -147,6 +150,7 @@ spec:
     app.kubernetes.io/component: node
   ports:
     - {name: client, port: 7700, targetPort: client, protocol: TCP}
+    - {name: resp, port: 6379, targetPort: resp, protocol: TCP}
     - {name: gossip, port: 7701, targetPort: gossip, protocol: UDP}
 ---
 apiVersion: v1
@@ -166,6 +170,7 @@ spec:
     app.kubernetes.io/component: node
   ports:
     - {name: client, port: 7700, targetPort: client, protocol: TCP}
+    - {name: resp, port: 6379, targetPort: resp, protocol: TCP}
 ---
 apiVersion: apps/v1
 kind: StatefulSet
@@ -196,7 +201,7 @@ spec:
         app.kubernetes.io/instance: orlop
         app.kubernetes.io/name: orlop
       annotations:
-        checksum/config: fcf4b045e9cb1eb4bb670a3125edd9c248be03ff181909609dbba8fcb36a641a
+        checksum/config: 1d36e2123a9840299ae29ca5164329fbbc5656320f69601f4c5629983c6764da
     spec:
       serviceAccountName: orlop
       automountServiceAccountToken: true
@@ -243,9 +248,11 @@ spec:
             - --kubernetes-service=orlop-headless
             - --kubernetes-statefulset=orlop
             - --cluster-key-file=/etc/orlop/secrets/cluster-key
+            - --users-file=/etc/orlop/secrets/users.yaml
             - --data-dir=/var/lib/orlop
             - --tls-cert=/etc/orlop/secrets/tls.crt
             - --tls-key=/etc/orlop/secrets/tls.key
+            - --resp-port=6379
           env:
             - name: POD_NAME
               valueFrom:
@@ -277,6 +284,7 @@ spec:
               value: /etc/orlop/secrets/ca.crt
           ports:
             - {name: client, containerPort: 7700, protocol: TCP}
+            - {name: resp, containerPort: 6379, protocol: TCP}
             - {name: gossip, containerPort: 7701, protocol: UDP}
           livenessProbe:
             httpGet:
@@ -340,6 +348,10 @@ spec:
                   name: "orlop-keys"
                   items:
                     - {key: "cluster-key", path: cluster-key}
+              - secret:
+                  name: "orlop-keys"
+                  items:
+                    - {key: "users.yaml", path: users.yaml}
               - secret:
                   name: "orlop-tls"
                   items:

@@ -11,8 +11,9 @@ import {
 } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'vitest';
-import { stringify } from 'yaml';
+import { parse, stringify } from 'yaml';
 import { packageFile } from '../../src/base/packageRoot.js';
+import { blocksOf } from '../support/productionGuide.js';
 import {
   addressOf,
   CLIENT,
@@ -46,7 +47,12 @@ export const LOG = packageFile('reports', 'ansible.log');
 
 export type Variables = Readonly<Record<string, unknown>>;
 
+/** The variables of the recipe, which are also those of the example inventory. */
+export const RECIPE = parse(blocksOf('Ansible')[1] ?? '');
+export const SETTINGS = { ...RECIPE.orlop_settings, threads: 1, 'max-value': '1mb' };
+
 export const USERS = {
+  app: RECIPE.orlop_users.app,
   shop: { roles: ['shop'] },
   prometheus: { roles: ['monitor'], api_keys: ['{{ vault_monitor_key }}'] },
 };
@@ -58,7 +64,8 @@ const groupVariables: Record<string, unknown> = {
   orlop_nodejs_source: 'archive',
   orlop_nodejs_archive: NODEJS_ARCHIVE,
   orlop_memory: '64mb',
-  orlop_settings: { threads: 1, 'max-value': '1mb' },
+  orlop_quotas: [{ ...RECIPE.orlop_quotas[0], size: '8mb' }],
+  orlop_settings: SETTINGS,
   // The strictest mode, so that every playbook is tested with it.
   orlop_tls_client_auth: 'required',
   orlop_tls_clients: ['tests'],

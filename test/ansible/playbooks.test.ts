@@ -6,8 +6,10 @@ import { createServer } from 'node:http';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
+import { parse } from 'yaml';
 import { packageFile } from '../../src/base/packageRoot.js';
 import { VERSION } from '../../src/base/version.js';
+import { expectDurableQueue } from '../deploy/support/queue.js';
 import {
   failingPlay,
   LOG,
@@ -15,9 +17,11 @@ import {
   NEXT_TOKEN,
   NODEJS_ARCHIVE,
   play,
+  RECIPE,
   repack,
   SECRETS,
   SECRETS_DIR,
+  SETTINGS,
   setHosts,
   setUpControlMachine,
   setVariables,
@@ -131,6 +135,14 @@ describe('site.yml', () => {
     await expectHealthy(FIRST);
     expect(await ssh('cache-2', 'orlop cluster status')).toContain('cluster orlop: healthy');
     await onEach(FIRST, 'systemctl is-active chrony; systemctl is-enabled orlop');
+  });
+
+  it('gives the application the queue of docs/guides/production.md', async () => {
+    const example = packageFile('ansible', 'inventory', 'group_vars', 'orlop', 'vars.yml');
+    expect(parse(readFileSync(example, 'utf8'))).toEqual(RECIPE);
+    const [password, tls] = [await viewSecret('api-keys/app'), await clientTls()];
+    const master = new RegExp(`^(${FIRST.map(addressOf).join('|')})$`);
+    await expectDurableQueue({ host: addressOf('cache-1'), password, tls }, master);
   });
 
   it('reports changed=0 on a second run', async () => {
@@ -427,7 +439,7 @@ describe('upgrade.yml', () => {
   });
 
   it('changes the copies and unshards a database with site.yml', async () => {
-    const orlop_settings = { threads: 1, 'max-value': '1mb', 'unsharded-databases': 9 };
+    const orlop_settings = { ...SETTINGS, 'unsharded-databases': '2,9' };
     // The second run restores what the later tests expect.
     for (const replicas of [2, 3]) {
       setVariables({ orlop_settings: { ...orlop_settings, replicas } });
@@ -435,7 +447,7 @@ describe('upgrade.yml', () => {
       await expectHealthy(FIRST);
       expect(await application.status('cache-1')).toMatchObject({
         replication: { copies: replicas },
-        partitioning: { unsharded_databases: [{ database: 9 }] },
+        partitioning: { unsharded_databases: [{ database: 2 }, { database: 9 }] },
       });
     }
     expect(await application.lostKeys()).toEqual([]);

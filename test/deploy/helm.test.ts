@@ -9,18 +9,17 @@ import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { packageFile, packageRoot } from '../../src/base/packageRoot.js';
 import type { StatusDocument } from '../../src/protocol/http/clusterDocuments.js';
+import { blocksOf } from '../support/productionGuide.js';
 import { tempDir } from '../support/tempDir.js';
 import { Bridge } from './support/container.js';
-import { CHART, EVERYTHING, helm, helmBin, QUICK_START } from './support/helm.js';
+import { CHART, EVERYTHING, helm, helmBin, MINIMAL_VALUES, RECIPE_VALUES } from './support/helm.js';
 import { Kubelet, requestUnverified } from './support/kubelet.js';
 import { type Kubernetes, kubernetesBin, startKubernetes } from './support/kubernetes.js';
+import { expectDurableQueue } from './support/queue.js';
 
 const SETUP_MS = 900_000;
 const folder = tempDir();
-const guide = readFileSync(packageFile('docs', 'deployment', 'kubernetes.md'), 'utf8');
-const [CREATE_SECRETS = '', INSTALL = ''] = [
-  ...guide.slice(guide.indexOf('## Quick start')).matchAll(/```sh\n(.*?)```/gs),
-].map(([, commands]) => commands);
+const [CREATE_SECRETS = '', VALUES = '', INSTALL = ''] = blocksOf('Helm');
 
 let bridge: Bridge;
 let kubernetes: Kubernetes;
@@ -52,23 +51,30 @@ afterAll(async () => {
 /** Runs commands of the guide with `orlop`, `kubectl` and `helm`. */
 async function shell(script: string, cwd: string): Promise<string> {
   const PATH = [await helmBin(), await kubernetesBin(), process.env.PATH].join(':');
-  const env = { PATH, HOME: folder, KUBECONFIG: kubernetes.kubeconfig, IMAGE: 'orlop' };
+  const env = {
+    PATH,
+    HOME: folder,
+    KUBECONFIG: kubernetes.kubeconfig,
+    IMAGE: 'orlop',
+    CLONE: packageRoot(),
+  };
   const orlop = `orlop() { node '${packageFile('dist', 'src', 'main.js')}' "$@"; }`;
   return (await promisify(execFile)('bash', ['-euc', `${orlop}\n${script}`], { cwd, env })).stdout;
 }
 
 const keysOf = (prefix: string): string[] => Array.from({ length: 12 }, (_, n) => `${prefix}${n}`);
 
-/** A release named `orlop`, in a namespace with the quick start's Secrets, whose Pods run. */
+/** A release named `orlop`, in a namespace with the recipe's Secrets, whose Pods run. */
 class Release {
   readonly kubelet: Kubelet;
   readonly directory: string;
   readonly #namespace: string;
-  #values: object = {};
+  #values: object;
   scheme = 'https';
   clientCertificate = {};
 
-  constructor(namespace: string) {
+  constructor(namespace: string, values: object = {}) {
+    this.#values = values;
     this.#namespace = namespace;
     this.directory = join(folder, namespace);
     this.kubelet = new Kubelet(kubernetes, bridge, namespace);
@@ -97,7 +103,7 @@ class Release {
   async apply(values: object, ...flags: string[]): Promise<void> {
     this.#values = { ...this.#values, ...values };
     await this.helm(
-      ['upgrade', '--install', 'orlop', CHART, '-f', QUICK_START, ...flags],
+      ['upgrade', '--install', 'orlop', CHART, '-f', MINIMAL_VALUES, ...flags],
       this.#values,
     );
   }
@@ -172,7 +178,7 @@ class Release {
   }
 }
 
-describe('the quick start', () => {
+describe('the recipe of docs/guides/production.md', () => {
   let release: Release;
   const keys = keysOf('kept');
   const exec = (command: string): Promise<string> => {
@@ -180,9 +186,10 @@ describe('the quick start', () => {
   };
 
   beforeAll(async () => {
-    release = new Release('orlop');
+    release = new Release('orlop', RECIPE_VALUES);
     await release.createSecrets();
-    await shell(INSTALL, packageRoot());
+    writeFileSync(join(release.directory, 'values.yaml'), VALUES);
+    await shell(INSTALL, release.directory);
   }, SETUP_MS);
   afterAll(() => release?.kubelet.stop());
 
@@ -198,6 +205,13 @@ describe('the quick start', () => {
     }
     expect(release.kubelet.pod('orlop-0').container.log).toContain('"threads":1,"memory":"554mb"');
     await expect(exec('touch /file')).rejects.toThrow('Read-only file system');
+  });
+
+  it('gives the application a durable queue', async () => {
+    const tls = { ca: release.read('tls/ca.pem'), servername: 'orlop.orlop.svc.cluster.local' };
+    const access = { host: release.kubelet.pod('orlop-0').ip, password: release.read('app.key') };
+    const pods = /^orlop-\d\.orlop-headless\.orlop\.svc\.cluster\.local$/;
+    await expectDurableQueue({ ...access, tls }, pods);
   });
 
   it('allows the eviction of one node at a time', async () => {
@@ -410,7 +424,7 @@ describe('the API server accepts', () => {
     ['the longest release name', `long.${'x'.repeat(48)}`, { backup: EVERYTHING.backup }],
   ])('%s', async (_, name, values) => {
     const install = ['install', name, CHART, '--kubeconfig', kubernetes.kubeconfig];
-    await helm([...install, '-f', QUICK_START], values);
+    await helm([...install, '-f', MINIMAL_VALUES], values);
     const selector = `app.kubernetes.io/instance=${name}`;
     const pods = () => kubernetes.kubectl(['get', 'pods', '-o', 'name', '-l', selector]);
     await expect.poll(pods, { timeout: 120_000, interval: 1000 }).toContain('-0\n');

@@ -1,7 +1,10 @@
 /** The image, built by buildah and run by podman: alone, and as the services of compose.yaml. */
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from 'vitest';
 import { packageFile } from '../../src/base/packageRoot.js';
-import { composeServices, runFlags, type Service } from './support/compose.js';
+import { tempDir } from '../support/tempDir.js';
+import { composeServices, recipeServices, runFlags, type Service } from './support/compose.js';
 import { execute } from './support/execute.js';
 import {
   buildImage,
@@ -13,6 +16,7 @@ import {
   removeContainers,
   runContainer,
 } from './support/podman.js';
+import { expectDurableQueue } from './support/queue.js';
 
 const MIB = 1024 * 1024;
 const POLL = { timeout: 120_000, interval: 1000 };
@@ -82,12 +86,9 @@ describe('a read-only container with 256 MiB', () => {
     expect(await stop('node')).toBe('0');
   });
 
-  it('says what is missing when it has no credentials, or no TLS', async () => {
+  it('says at once that it lacks credentials and TLS', async () => {
     await expect(runContainer(...RESTRICTED, IMAGE)).rejects.toThrow(
-      /exit code 2.*Set ORLOP_AUTH_TOKEN/s,
-    );
-    await expect(runContainer(...RESTRICTED, WITH_TOKEN, IMAGE)).rejects.toThrow(
-      /exit code 2.*Set tls-cert and tls-key.*allow-plaintext/s,
+      /exit code 2.*Set ORLOP_AUTH_TOKEN.*Set tls-cert and tls-key.*allow-plaintext/s,
     );
   });
 });
@@ -128,9 +129,11 @@ describe('the health check', () => {
   });
 });
 
-describe('the services of compose.yaml', () => {
+describe('the services of Compose', () => {
   const NODES = ['orlop-1', 'orlop-2', 'orlop-3'];
-  const HOSTS = [...NODES, 'prometheus'];
+  const RECIPE_NODES = ['cache-1', 'cache-2', 'cache-3'];
+  const HOSTS = [...NODES, 'prometheus', ...RECIPE_NODES];
+  const folder = tempDir();
   const namespaceOf = (name: string) => `orlop-${process.pid}-${name}`;
   const addressOf = (name: string) => `10.89.0.${HOSTS.indexOf(name) + 1}`;
   const ip = (name: string, command: string) =>
@@ -139,7 +142,7 @@ describe('the services of compose.yaml', () => {
 
   // Namespaces on a bridge replace the engine's network, which would change the machine's firewall.
   beforeAll(async () => {
-    services = await composeServices();
+    services = { ...(await composeServices()), ...(await recipeServices(folder)) };
     for (const name of ['bridge', ...HOSTS]) await execute('ip', 'netns', 'add', namespaceOf(name));
     await ip('bridge', 'link add br0 up type bridge');
     for (const name of HOSTS) {
@@ -155,7 +158,7 @@ describe('the services of compose.yaml', () => {
 
   function argumentsOf(name: string, ...flags: string[]): string[] {
     const service = services[name];
-    if (service === undefined) throw new Error(`compose.yaml has no service ${name}`);
+    if (service === undefined) throw new Error(`there is no service ${name}`);
     return [...runFlags(service), ...flags, IMAGE, ...(service.command ?? [])];
   }
 
@@ -190,7 +193,7 @@ describe('the services of compose.yaml', () => {
       .data;
   }
 
-  it('form one cluster that Prometheus scrapes, and keep data and secrets', async () => {
+  it('in compose.yaml form a cluster that is scraped, and keep data and secrets', async () => {
     await up();
     await startPrometheus();
     await orlopIn('orlop-1', 'set', 'greeting', 'hello', '--level=all');
@@ -206,5 +209,18 @@ describe('the services of compose.yaml', () => {
     await up();
     expect(await secrets()).toBe(before);
     expect(await orlopIn('orlop-2', 'get', 'greeting', '--level=quorum')).toBe('hello');
+  });
+
+  it('in docs/guides/production.md form a secured cluster with a durable queue', async () => {
+    const read = (file: string): string => readFileSync(join(folder, file), 'utf8').trim();
+    for (const name of RECIPE_NODES) await start(name);
+    for (const name of RECIPE_NODES) await untilHealthy(name);
+    const asAdmin = `--env=ORLOP_AUTH_TOKEN=${read('admin.key')}`;
+    const status = () => podman('exec', asAdmin, 'cache-1', 'orlop', 'cluster', 'status');
+    await expect.poll(status, POLL).toMatch(/healthy\n.*3 copies, in_sync/);
+    const tls = { ca: read('tls/ca.pem'), servername: 'cache-1' };
+    const access = { host: addressOf('cache-1'), password: read('app.key'), tls };
+    const network = ['ip', 'netns', 'exec', namespaceOf('prometheus')];
+    await expectDurableQueue(access, /^cache-\d$/, network);
   });
 });

@@ -1,19 +1,12 @@
-/**
- * Runs the code blocks of the README and the tutorial, and compares the outputs that they show.
- * Each page gets a shell in network and PID namespaces of its own, where its fixed ports are free
- * and no process outlives the test.
- */
-import { spawn, spawnSync } from 'node:child_process';
-import { once } from 'node:events';
-import { existsSync, readFileSync, writeFileSync } from 'node:fs';
+/** Runs the code blocks of the README and the tutorial, and compares the outputs that they show. */
+import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { createInterface } from 'node:readline';
-import { describe, expect, it, onTestFinished } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { packageFile, packageRoot } from '../../src/base/packageRoot.js';
 import { tempDir } from '../support/tempDir.js';
 import { VARIANT } from '../support/tier.js';
 import { commandsOf, type PageCommand, patternOf } from './support/pageCommands.js';
-import { plainEnvironment, THREADS } from './support/server.js';
+import { hasNamespaces, runPage } from './support/pageShell.js';
 
 /** The commands that cannot run here, each with the file that covers it. */
 const COVERED_ELSEWHERE: Readonly<Record<string, string>> = {
@@ -24,74 +17,8 @@ const COVERED_ELSEWHERE: Readonly<Record<string, string>> = {
   'docker compose --file deploy/compose.yaml up --detach': 'test/deploy/static/compose.test.ts',
 };
 
-const NAMESPACES = ['-rn', '--pid', '--fork', '--kill-child', '--mount-proc'];
-/** False where user namespaces are forbidden, as in most containers. */
-const hasNamespaces = spawnSync('unshare', [...NAMESPACES, 'true']).status === 0;
 const readme = commandsOf(readFileSync(packageFile('README.md'), 'utf8'));
 const tutorial = commandsOf(readFileSync(packageFile('docs', 'guides', 'tutorial.md'), 'utf8'));
-
-/** Runs a script in the shell, and returns its exit code and its output. */
-type Shell = (script: string) => Promise<{ code: number; output: string }>;
-
-/** Leaves out the variables of `npm run`, which would point npm at this repository. */
-function readerEnvironment(folder: string): Record<string, string> {
-  const inherited = Object.entries(plainEnvironment());
-  return {
-    ...Object.fromEntries(inherited.filter(([name]) => !/^(npm_|INIT_CWD$|.*_proxy$)/i.test(name))),
-    npm_config_cache: join(folder, 'npm'),
-    npm_config_offline: 'true',
-    npm_config_audit: 'false',
-    npm_config_update_notifier: 'false',
-    ORLOP_THREADS: THREADS,
-    NO_COLOR: '1',
-  };
-}
-
-function openShell(folder: string): Shell {
-  const child = spawn('unshare', [...NAMESPACES, 'bash'], {
-    cwd: folder,
-    env: readerEnvironment(folder),
-    stdio: ['pipe', 'pipe', 'inherit'],
-  });
-  const closed = once(child, 'close');
-  onTestFinished(async () => {
-    child.kill('SIGKILL');
-    await closed;
-  });
-  const exitCodes = createInterface({ input: child.stdout })[Symbol.asyncIterator]();
-  let count = 0;
-  return async (script) => {
-    // Each script has its own output file, because a background process keeps writing to it.
-    const path = join(folder, `step-${count++}`);
-    writeFileSync(path, script);
-    child.stdin.write(`source ${path} < /dev/null > ${path}.out 2>&1; echo $?\n`);
-    const code = Number((await exitCodes.next()).value);
-    return { code, output: `${readFileSync(`${path}.out`, 'utf8').trimEnd()}\n` };
-  };
-}
-
-/** Repeats a command until it does what the page says, as a reader does while a node starts. */
-async function expectAsShown(shell: Shell, { script, output }: PageCommand): Promise<void> {
-  const isError = output?.startsWith('orlop: ') === true;
-  const attempt = async (): Promise<string> => {
-    const result = await shell(script);
-    if ((result.code !== 0) === isError) return result.output;
-    throw new Error(`${script}\nexited with ${result.code}:\n${result.output}`);
-  };
-  const poll = expect.poll(attempt, { interval: 500, message: script });
-  await poll.toMatch(patternOf(output ?? '…'));
-}
-
-async function runPage(commands: readonly PageCommand[], folder: string): Promise<void> {
-  const shell = openShell(folder);
-  try {
-    await expectAsShown(shell, { script: 'ip link set lo up', output: undefined });
-    for (const command of commands) await expectAsShown(shell, command);
-  } catch (error) {
-    console.error(`${spawnSync('sh', ['-c', 'tail -n 30 *.log */*.log'], { cwd: folder }).stdout}`);
-    throw error;
-  }
-}
 
 /** Runs `npm start` as if in a second terminal, in place of the previous one. */
 function inSecondTerminal(script: string, log: string): PageCommand[] {

@@ -1,10 +1,13 @@
 /** deploy/compose.yaml passes `docker compose config`, and its files agree with each other. */
 import { existsSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { beforeAll, expect, it } from 'vitest';
 import { parse } from 'yaml';
 import { packageFile } from '../../../src/base/packageRoot.js';
+import { orlop } from '../../e2e/support/cli.js';
 import { promtool } from '../../monitoring/prometheus.js';
-import { composeServices, type Service } from '../support/compose.js';
+import { tempDir } from '../../support/tempDir.js';
+import { composeServices, recipeServices, type Service } from '../support/compose.js';
 
 let services: Record<string, Service>;
 beforeAll(async () => {
@@ -36,6 +39,17 @@ it('adds a Redis port to each node with compose.redis.yaml', async () => {
       ports: [...(services[name]?.ports ?? []), { host_ip: '127.0.0.1', published, target }],
     });
   }
+});
+
+it('gives the nodes of docs/guides/production.md a valid configuration', async () => {
+  const folder = tempDir();
+  const { environment = {} } = (await recipeServices(folder))['cache-1'] ?? {};
+  const local = Object.entries(environment).map(([name, value]) => [
+    name,
+    value.replace('/etc/orlop', join(folder, 'node')),
+  ]);
+  const variables = { ...Object.fromEntries(local), ORLOP_HOST: '0.0.0.0' };
+  expect(await orlop(['config', '--check'], { variables })).toMatchObject({ code: 0 });
 });
 
 // Docker would mount an empty directory in place of a missing file.

@@ -6,11 +6,11 @@ import { parse, parseAllDocuments } from 'yaml';
 import { packageFile } from '../../../src/base/packageRoot.js';
 import { parseSize } from '../../../src/base/sizes.js';
 import { parseQuotas } from '../../../src/config/quotas.js';
-import { CHART, EVERYTHING, helm, QUICK_START } from '../support/helm.js';
+import { CHART, EVERYTHING, helm, MINIMAL_VALUES, RECIPE_VALUES } from '../support/helm.js';
 
 const TEMPLATE = ['template', 'orlop', CHART, '--namespace', 'orlop'];
 const read = (...path: string[]): string => readFileSync(packageFile(...path), 'utf8');
-const render = (values = {}): Promise<string> => helm([...TEMPLATE, '-f', QUICK_START], values);
+const render = (values = {}): Promise<string> => helm([...TEMPLATE, '-f', MINIMAL_VALUES], values);
 const alerts = read('deploy', 'monitoring', 'prometheus', 'orlop', 'alerts.yml');
 
 async function objectsOf(values = {}) {
@@ -38,9 +38,9 @@ describe('generated files are up to date (npm run generate -- manifests)', () =>
   it('the plain manifests', async () => {
     const header =
       '# Generated from deploy/helm/orlop by `npm run generate -- manifests`. Do not edit.\n' +
-      '# The namespace and the Secrets must exist: see docs/deployment/kubernetes.md.\n';
+      '# The namespace and the Secrets must exist: see docs/guides/production.md.\n';
     const helmOnly = /^(# Source:| *helm\.sh\/chart:| *app\.kubernetes\.io\/managed-by:|$)/;
-    const manifests = await helm([...TEMPLATE, '-f', QUICK_START, '--no-hooks'], {});
+    const manifests = await helm([...TEMPLATE, '--no-hooks'], RECIPE_VALUES);
     const lines = manifests.split('\n').filter((line) => !helmOnly.test(line));
     const file = packageFile('deploy', 'kubernetes', 'orlop.yaml');
     await expect(`${header}${lines.join('\n')}\n`).toMatchFileSnapshot(file);
@@ -49,7 +49,7 @@ describe('generated files are up to date (npm run generate -- manifests)', () =>
 
 describe('the chart', () => {
   it('passes helm lint with everything switched on', async () => {
-    const output = await helm(['lint', '--strict', CHART, '-f', QUICK_START], EVERYTHING);
+    const output = await helm(['lint', '--strict', CHART, '-f', MINIMAL_VALUES], EVERYTHING);
     expect(output).toContain('0 chart(s) failed');
   });
 

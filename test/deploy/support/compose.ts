@@ -1,7 +1,9 @@
-/** deploy/compose.yaml as Docker Compose reads it, and its services as flags of `podman run`. */
+/** Compose files as Docker Compose reads them, and their services as flags of `podman run`. */
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { condaTools } from '../../../bench/lib/condaTools.js';
 import { packageFile } from '../../../src/base/packageRoot.js';
+import { blocksOf } from '../../support/productionGuide.js';
 import { execute } from './execute.js';
 
 export interface Service {
@@ -24,14 +26,31 @@ export interface Service {
   }[];
 }
 
-/** The output of `docker compose config`, which fails if the file is not valid. */
-export async function composeServices(...overrides: string[]): Promise<Record<string, Service>> {
+/** The output of `docker compose config`, which fails if a file is not valid. */
+async function servicesOf(files: readonly string[]): Promise<Record<string, Service>> {
   const bin = await condaTools('compose', ['docker-compose=5.5.1']);
-  const files = ['compose.yaml', ...overrides].map(
-    (name) => `--file=${packageFile('deploy', name)}`,
-  );
-  const args = [...files, 'config', '--format', 'json'];
+  const args = [...files.map((file) => `--file=${file}`), 'config', '--format', 'json'];
   return JSON.parse(await execute(join(bin, 'docker-compose'), ...args)).services;
+}
+
+/** The services of deploy/compose.yaml, with further files of that directory. */
+export function composeServices(...overrides: string[]): Promise<Record<string, Service>> {
+  return servicesOf(['compose.yaml', ...overrides].map((name) => packageFile('deploy', name)));
+}
+
+/** Writes the files of the recipe in docs/guides/production.md, and returns its services. */
+export async function recipeServices(folder: string): Promise<Record<string, Service>> {
+  const [createSecrets, composeFile = ''] = blocksOf('Compose');
+  const script = [
+    `orlop() { node '${packageFile('dist', 'src', 'main.js')}' "$@"; }`,
+    // Only the tests that start containers need the change of group, and they run as root.
+    'sudo() { [ "$(id -u)" != 0 ] || "$@"; }',
+    `cd '${folder}'`,
+    createSecrets,
+  ];
+  await execute('bash', '-euc', script.join('\n'));
+  writeFileSync(join(folder, 'compose.yaml'), composeFile);
+  return servicesOf([join(folder, 'compose.yaml')]);
 }
 
 /** The flags for everything but the image, the command and the network. */

@@ -2,11 +2,15 @@
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
+import { parse } from 'yaml';
 import { condaTools } from '../../../bench/lib/condaTools.js';
 import { packageFile } from '../../../src/base/packageRoot.js';
+import { blocksOf } from '../../support/productionGuide.js';
 
 export const CHART = packageFile('deploy', 'helm', 'orlop');
-export const QUICK_START = packageFile('deploy', 'helm', 'quick-start.yaml');
+export const MINIMAL_VALUES = packageFile('test', 'deploy', 'support', 'minimalValues.yaml');
+/** The values of the recipe in docs/guides/production.md. */
+export const RECIPE_VALUES: object = parse(blocksOf('Helm')[1] ?? '');
 
 export const helmBin = (): Promise<string> => condaTools('helm', ['kubernetes-helm=4.2.0']);
 
@@ -18,7 +22,7 @@ export async function helm(args: readonly string[], values?: object): Promise<st
   return (await running).stdout;
 }
 
-/** With the quick start's values, this switches on every optional part of the chart. */
+/** With the minimal values, this switches on every optional part of the chart. */
 export const EVERYTHING = {
   secrets: { users: { name: 'orlop-more' }, dataKey: { name: 'orlop-more' } },
   tls: { clientAuth: 'required', clientSecretName: 'orlop-client' },

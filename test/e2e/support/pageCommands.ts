@@ -17,7 +17,7 @@ export interface PageCommand {
 }
 
 const BLOCK = /^[ \t]*(?:```|~~~)(.*)\n([\s\S]*?)^[ \t]*(?:```|~~~)$/gm;
-const FILE_NAME = /^(?:\/\/|#) ([\w-]+\.\w+)\n/;
+const FILE_NAME = /^(?:\/\/|#) ([\w/-]+\.\w+)\n/;
 
 function outputIn(code: string): string | undefined {
   return code.match(/(?<=(?:\/\/|#) → ).*/g)?.join('\n');

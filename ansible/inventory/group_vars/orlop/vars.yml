@@ -4,15 +4,16 @@
 # The tarball from `npm run pack:server`, on the control machine.
 orlop_package: /srv/orlop/orlop-server-0.1.0-linux-x64.tgz
 
-orlop_memory: 4gb
+orlop_memory: 1gb
 
-# Memory that other keys cannot take, such as for sessions in database 1.
-# orlop_quotas:
-#   - {database: 1, size: 256mb, mode: noeviction}
+# Database 2 is for job queues: it has memory of its own, and evicts nothing.
+orlop_quotas:
+  - {database: 2, size: 256mb, mode: noeviction}
 
-# Any other setting of examples/config/prod.yaml.
+# Any other setting of examples/config/prod.yaml. Job queues need these two.
 orlop_settings:
-  fsync: everysec
+  unsharded-databases: 2
+  resp-port: 6379
 
 # The networks of your applications. The nodes can always reach each other.
 firewall_client_networks:
@@ -26,6 +27,6 @@ orlop_users:
   prometheus:
     roles: [monitor]
 
-# The two vault_ variables belong in vault.yml, beside this file. The guide shows how to create it.
+# The two vault_ variables belong in vault.yml, beside this file. See docs/guides/production.md.
 orlop_auth_token: "{{ vault_orlop_auth_token }}"
 orlop_cluster_keys: "{{ vault_orlop_cluster_keys }}"
