@@ -19,8 +19,8 @@ const PAGE_BYTES = 65_536;
  * The largest WebAssembly memory minus its last page, which stays unused so pointers never wrap.
  */
 const ARENA_BYTES = 65_535 * PAGE_BYTES;
-/** The core's static data, control area, eviction watermarks, digests, due times and key counts. */
-const ARENA_OVERHEAD_BYTES = 9 * PAGE_BYTES + 2 * MIB;
+/** Static data, control and sort areas, watermarks, digests, due times and key counts. */
+const ARENA_OVERHEAD_BYTES = 9 * PAGE_BYTES + 4 * MIB;
 
 /** The most item memory in one arena, rounded down to whole MiB. */
 function arenaCapacity(values: Values): number {
