@@ -19,12 +19,13 @@ const PROGRAMS = {
   io: 'workers/io.ts',
   log: 'workers/log.ts',
   job: 'workers/job.ts',
+  bench: 'workers/bench.ts',
 };
 
 /** The pure JavaScript packages that every node loads. They bring their own dependencies. */
 const BUNDLED_PACKAGES = ['commander', 'msgpackr', 'pino', 'ws', 'zod'];
 /** Only the command uses these, so an install gets their code from here and not from npm. */
-const COMMAND_PACKAGES = ['@peculiar/x509', 'cli-progress', 'cli-table3'];
+const COMMAND_PACKAGES = ['@peculiar/x509', 'cli-progress', 'cli-table3', 'hdr-histogram-js'];
 /** `ws` uses these if they are installed. */
 const OPTIONAL_PACKAGES = ['bufferutil', 'utf-8-validate'];
 /** `buildLua.mjs` uses this one file of a package that would install 5 MiB. */
@@ -57,7 +58,8 @@ async function bundle([name, entry]) {
     external: isExternal,
     resolve: { alias: ALIASES },
     preserveEntrySignatures: 'allow-extension',
-    checks: { bundlerTimings: false, ineffectiveDynamicImport: false },
+    // hdr-histogram-js tries `eval` to find zlib, and uses its own copy of pako if that fails.
+    checks: { bundlerTimings: false, eval: false, ineffectiveDynamicImport: false },
     output: {
       dir: OUT,
       chunkFileNames: `${name}/[name].js`,

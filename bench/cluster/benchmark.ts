@@ -1,6 +1,7 @@
 /** The interface of a cluster benchmark, and the conversion of its rounds to a row. */
+
+import { mergeHistograms, percentilesOf } from '../../src/cli/bench/latencies.js';
 import { type Binary, baselineAt, findPeers, ORLOP } from '../lib/binaries.js';
-import { mergeHistograms, percentilesOf } from '../lib/latencies.js';
 import { median, type Row } from '../lib/report.js';
 import type { ClusterResult } from './localCluster.js';
 

@@ -2,7 +2,7 @@
 import { type ChildProcess, fork } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { encodeIntoCompressedBase64 } from 'hdr-histogram-js';
-import { LatencyCounts } from '../lib/latencies.js';
+import { LatencyCounts } from '../../src/cli/bench/latencies.js';
 import { cpuSecondsOf } from '../lib/processCpu.js';
 import { median, medianRatio } from '../lib/report.js';
 import { type Benchmark, rowOf } from './benchmark.js';

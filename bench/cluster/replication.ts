@@ -6,7 +6,7 @@
  * all three nodes have it, so their latency bounds the replication lag.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { newLatencies, percentilesOf, TICKS_PER_MS } from '../lib/latencies.js';
+import { newLatencies, percentilesOf, TICKS_PER_MS } from '../../src/cli/bench/latencies.js';
 import { medianRatio, metricCells, type Row, table, usText } from '../lib/report.js';
 import { cpuUsOf, type Flags, type Print, rowOf } from './benchmark.js';
 import { type ClusterResult, LocalCluster } from './localCluster.js';

@@ -5,9 +5,9 @@
 import { once } from 'node:events';
 import { Worker } from 'node:worker_threads';
 import { type Clock, systemClock } from '../../src/base/clock.js';
+import { mergeHistograms, percentileUs } from '../../src/cli/bench/latencies.js';
 import { connect } from '../../src/client/index.js';
 import { createCache } from '../../src/embedded/index.js';
-import { mergeHistograms, percentileUs } from '../lib/latencies.js';
 import { Server } from '../lib/servers.js';
 import type { ChurnData, ChurnResult } from './churnThread.js';
 import { ExpiryTracker } from './expiryTracker.js';

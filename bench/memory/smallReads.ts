@@ -4,8 +4,8 @@
  */
 import type { Histogram } from 'hdr-histogram-js';
 import { type Random, seededRandom } from '../../src/base/random.js';
+import { newLatencies, TICKS_MAX, TICKS_PER_MS } from '../../src/cli/bench/latencies.js';
 import type { Cache } from '../../src/embedded/index.js';
-import { newLatencies, TICKS_MAX, TICKS_PER_MS } from '../lib/latencies.js';
 import { keyText } from '../lib/workload.js';
 
 const VALUE_BYTES = 100;

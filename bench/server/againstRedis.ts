@@ -2,9 +2,10 @@
  * The comparisons with Redis that `peers` does not cover: pipelined requests on the portable
  * listener, large values and the Redis port. Rounds alternate between the servers, as in `peers`.
  */
+
+import { mergeHistograms, percentileUs } from '../../src/cli/bench/latencies.js';
 import { type Binary, baselineAt, findPeers, ORLOP } from '../lib/binaries.js';
 import type { RunResult } from '../lib/driver/messages.js';
-import { mergeHistograms, percentileUs } from '../lib/latencies.js';
 import { medianRatio, type Row, table } from '../lib/report.js';
 import { MEMORY_MB } from '../lib/servers.js';
 import type { Settings } from '../lib/settings.js';

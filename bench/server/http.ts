@@ -8,7 +8,7 @@ import autocannon from 'autocannon';
 import type { Histogram } from 'hdr-histogram-js';
 import { packageFile } from '../../src/base/packageRoot.js';
 import { CpuComparison, type Side } from '../lib/cpuComparison.js';
-import { newLatencies, percentilesOf, TICKS_PER_MS } from '../lib/latencies.js';
+import { newLatencies, percentilesOf, TICKS_PER_MS } from '../../src/cli/bench/latencies.js';
 import { median, metricCells, type Row, table } from '../lib/report.js';
 import { permutation } from '../lib/requestSequence.js';
 import type { Settings } from '../lib/settings.js';

@@ -1,9 +1,14 @@
 /** The load test harness: starts and preloads servers, measures them in rounds, and stops them. */
 import type { Histogram } from 'hdr-histogram-js';
+import {
+  distribution,
+  mergeHistograms,
+  percentilesOf,
+  percentileUs,
+} from '../../src/cli/bench/latencies.js';
 import type { Binary } from '../lib/binaries.js';
 import type { RunResult } from '../lib/driver/messages.js';
 import { DriverProcess } from '../lib/driverProcess.js';
-import { distribution, mergeHistograms, percentilesOf, percentileUs } from '../lib/latencies.js';
 import { median, type Row, rateText, table, usText, writeResult } from '../lib/report.js';
 import { freePort, Server } from '../lib/servers.js';
 import type { Settings } from '../lib/settings.js';

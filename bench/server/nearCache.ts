@@ -4,9 +4,9 @@
  */
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
 import { LRUCache } from 'lru-cache';
+import { newLatencies, percentilesOf, TICKS_PER_MS } from '../../src/cli/bench/latencies.js';
 import { type Client, connect } from '../../src/client/index.js';
 import { startServers } from '../cluster/localCluster.js';
-import { newLatencies, percentilesOf, TICKS_PER_MS } from '../lib/latencies.js';
 import { cpuRow, median, medianRatio, type Row, table, usText } from '../lib/report.js';
 import type { Settings } from '../lib/settings.js';
 

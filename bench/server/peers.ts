@@ -2,9 +2,10 @@
  * Runs the same load against Orlop and other servers in alternating rounds and reports the ratios.
  * Every server gets a batch of requests in one write; for Orlop a batch is one WebSocket frame.
  */
+
+import { distribution } from '../../src/cli/bench/latencies.js';
 import { type Binary, baselineAt, findPeers, ORLOP } from '../lib/binaries.js';
 import type { RunResult } from '../lib/driver/messages.js';
-import { distribution } from '../lib/latencies.js';
 import { medianRatio, type Row, table, writeResult } from '../lib/report.js';
 import type { Settings } from '../lib/settings.js';
 import {

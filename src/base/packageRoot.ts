@@ -38,6 +38,6 @@ export function packageFile(...parts: string[]): string {
 }
 
 /** The file that the command or a kind of thread runs; see `scripts/buildBundle.mjs`. */
-export function bundleEntry(name: 'command' | 'io' | 'log' | 'job'): string {
+export function bundleEntry(name: 'command' | 'io' | 'log' | 'job' | 'bench'): string {
   return packageFile('build', 'bundle', `${name}.js`);
 }

@@ -67,7 +67,7 @@ const COMMANDS: Readonly<Record<string, readonly Entry[]>> = {
     ['bigkeys', 'list the largest values', () => import('./commands/diagnostics.js')],
     ['slowlog', 'list recent slow requests', () => import('./commands/diagnostics.js')],
     ['clients', 'list the open connections', () => import('./commands/diagnostics.js')],
-    ['bench', 'run benchmarks, in a clone', () => import('./commands/bench.js')],
+    ['bench', 'measure throughput and latency', () => import('./commands/bench.js')],
   ],
 };
 

@@ -19,9 +19,13 @@ const NO_BORDERS = {
 };
 
 /** Aligns rows in columns without borders or colours, so that the output suits `grep` and `awk`. */
-export function formatTable(rows: readonly (readonly string[])[]): string {
+export function formatTable(
+  rows: readonly (readonly string[])[],
+  colAligns: Table.HorizontalAlignment[] = [],
+): string {
   const table = new Table({
     chars: NO_BORDERS,
+    colAligns,
     style: { head: [], border: [], 'padding-left': 0, 'padding-right': 0 },
   });
   table.push(...rows.map((row) => [...row]));

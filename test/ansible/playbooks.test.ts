@@ -145,6 +145,11 @@ describe('site.yml', () => {
     await expectDurableQueue({ host: addressOf('cache-1'), password, tls }, master);
   });
 
+  it('installs a command that can load the cluster', async () => {
+    const report = await ssh('cache-2', 'orlop bench --duration 1s --rate 500 --keys 100 --json');
+    expect(JSON.parse(report).results).toMatchObject([{ p50Us: expect.any(Number), errors: [] }]);
+  });
+
   it('reports changed=0 on a second run', async () => {
     await expectNoRestart(async () => expect(await play('site.yml')).toEqual([0, 0, 0]));
   });

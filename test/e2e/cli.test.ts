@@ -396,11 +396,3 @@ it.runIf(existsSync('/dev/full'))('fails if stdout cannot be written (ENOSPC)', 
   const { status, stderr } = spawnSync('sh', ['-c', command], { env, encoding: 'utf8' });
   expect({ status, stderr }).toMatchObject({ status: 2, stderr: expect.stringMatching(/ENOSPC/) });
 });
-
-describe('bench', () => {
-  it('forwards flags to the load generator and rejects unknown names', async () => {
-    const help = await orlop(['bench', '--', '--help']);
-    expect(help).toMatchObject({ code: 0, stdout: expect.stringContaining('--connections') });
-    expect(await orlop(['bench', 'nope'])).toMatchObject({ code: 2 });
-  });
-});

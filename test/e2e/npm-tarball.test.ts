@@ -107,7 +107,10 @@ describe('an install', () => {
     expect(readdirSync(join(project, 'certificates'))).toContain('server.pem');
   });
 
-  it('says where the benchmarks are', async () => {
-    await expect(orlop('bench')).rejects.toThrow('run this in a clone');
+  it('runs a benchmark', async () => {
+    const node = await startServer({ main });
+    onTestFinished(async () => void (await node.stop('SIGKILL')));
+    const flags = ['--duration', '200ms', '--keys', '100', '--out', 'report', '--timeout', '60s'];
+    expect(await orlop('bench', '--url', node.url, ...flags)).toMatch(/^full load.* 0$/m);
   });
 });

@@ -4,7 +4,7 @@
  * switched using the timestamp that each read takes anyway, so no timer is involved.
  */
 import type { Histogram } from 'hdr-histogram-js';
-import { LatencyCounts } from '../latencies.js';
+import { LatencyCounts } from '../../../src/cli/bench/latencies.js';
 import { cpuSecondsOf } from '../processCpu.js';
 import { Connection } from './connection.js';
 import type { Pool } from './pool.js';

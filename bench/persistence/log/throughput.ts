@@ -5,10 +5,10 @@
  */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
+import { mergeHistograms, percentilesOf } from '../../../src/cli/bench/latencies.js';
 import { type Binary, ORLOP } from '../../lib/binaries.js';
 import type { RunResult } from '../../lib/driver/messages.js';
 import { DriverProcess } from '../../lib/driverProcess.js';
-import { mergeHistograms, percentilesOf } from '../../lib/latencies.js';
 import { median, medianRatio, metricCells, table } from '../../lib/report.js';
 import { type DataOptions, Server } from '../../lib/servers.js';
 import { cpuUsOf, driverCpuOf, rateOf } from '../../server/loadTest.js';

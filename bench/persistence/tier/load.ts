@@ -2,11 +2,11 @@
 import { once } from 'node:events';
 import { WebSocket } from 'ws';
 import { systemClock } from '../../../src/base/clock.js';
+import { newLatencies, TICKS_PER_MS } from '../../../src/cli/bench/latencies.js';
 import { FrameWriter } from '../../../src/protocol/frameWriter.js';
 import { encodeRequest, type Request } from '../../../src/protocol/request.js';
 import { ResponseReader } from '../../../src/protocol/responseReader.js';
 import { OP_GET, OP_HELLO, OP_SET, SUBPROTOCOL } from '../../../src/protocol/wire.js';
-import { newLatencies, TICKS_PER_MS } from '../../lib/latencies.js';
 import { keyText } from '../../lib/workload.js';
 
 /** The result of a read run. */

@@ -10,6 +10,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Command } from 'commander';
 import { seededRandom } from '../../../src/base/random.js';
+import { percentilesOf } from '../../../src/cli/bench/latencies.js';
 import {
   createPrinter,
   positiveInteger,
@@ -17,7 +18,6 @@ import {
   runBench,
   startRun,
 } from '../../lib/commandLine.js';
-import { percentilesOf } from '../../lib/latencies.js';
 import { cpuSecondsOf } from '../../lib/processCpu.js';
 import { readBytesOf } from '../../lib/processDisk.js';
 import {

@@ -1,50 +1,159 @@
-/** `orlop bench`: runs the benchmarks of a clone. The package leaves them out. */
-import { spawn } from 'node:child_process';
-import { once } from 'node:events';
-import { existsSync } from 'node:fs';
+/** `orlop bench`: loads a running node or cluster, and reports throughput and latency. */
+import { mkdirSync, mkdtempSync } from 'node:fs';
+import { availableParallelism, tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { systemClock } from '../../base/clock.js';
+import { DAY_MS, formatDuration, parseDurationWithUnit } from '../../base/durations.js';
 import { InputError } from '../../base/errors.js';
-import { packageFile } from '../../base/packageRoot.js';
-import type { CliCommand, Shell } from '../context.js';
-import { EXIT, type ExitCode } from '../exitCodes.js';
+import { systemRandom } from '../../base/random.js';
+import { MIB, parseSize } from '../../base/sizes.js';
+import { VERSION } from '../../base/version.js';
+import { parseAddress } from '../../client/address.js';
+import type { Load } from '../bench/generator.js';
+import { describeData, runLoad, storeKeys } from '../bench/load.js';
+import { Progress } from '../bench/progress.js';
+import { writeReport } from '../bench/report.js';
+import { errorCount, plural, type Result } from '../bench/result.js';
+import {
+  addConnectionFlags,
+  addDatabaseFlag,
+  type ConnectionFlags,
+  levelOption,
+  resolveConnection,
+} from '../connectionFlags.js';
+import { type CliCommand, printResult, type Shell } from '../context.js';
+import { EXIT } from '../exitCodes.js';
+import { withScheme } from '../nodeAddress.js';
+import { parseCount } from '../numbers.js';
+import { onShutdownSignal } from '../shutdown.js';
+import { withClient } from '../withClient.js';
 
-/** The default: a short load test on a small store, enough to reveal gross problems. */
-const QUICK = ['load', '--keys', '100000', '--rounds', '1', '--seconds', '1'];
+interface BenchFlags extends ConnectionFlags {
+  readonly connections: string;
+  readonly depth: string;
+  readonly rate?: string;
+  readonly valueSize: string;
+  readonly writes: string;
+  readonly duration: string;
+  readonly threads?: string;
+  readonly keys?: string;
+  readonly prefix: string;
+  readonly out?: string;
+}
 
 const EXAMPLES = `
 Examples:
-  orlop bench                                 a quick load test on a temporary node
-  orlop bench --connections 200               the same, with more connections
-  orlop bench load --connections 100 --seconds 5
-  orlop bench scale --scale-threads 2
-  orlop bench peers --json                    compare with Redis, Valkey and memcached
-  orlop bench -- --help                       list all benchmarks and flags
+  orlop bench --url cache-1:7700                 the highest throughput
+  orlop bench --rate 20000 --duration 1m         the latency at a fixed rate
+  orlop bench --value-size 4kb --writes 50 --level quorum
+  orlop bench --url wss://cache-1:7700 --tls-ca ca.pem --auth-token-file shop.key --prefix shop:
 
-Compare results within one run only, not across runs or machines.`;
+It writes only keys under --prefix and a random id, which expire a few minutes after the run.
+Ctrl-C ends the run early, and still reports. The exit code is 4 if a request failed.`;
 
-/** Commander exits with 1 on a usage error. */
-function toExitCode(code: number | null): ExitCode {
-  if (code === 0) return EXIT.ok;
-  return code === 1 ? EXIT.usage : EXIT.server;
+const WARM_UP_MS = 1000;
+/** The default number of keys takes so little memory that it evicts few of an application's. */
+const DEFAULT_DATA_BYTES = 16 * MIB;
+const DEFAULT_KEYS = 100_000;
+/** Keys outlive the run by this, plus a millisecond for each, since storing them takes time. */
+const TTL_MARGIN_MS = 60_000;
+const MAX_IN_FLIGHT = 1_000_000;
+
+function parseShare(text: string): number {
+  const percent = Number(/^(\d+(\.\d+)?)%?$/.exec(text)?.[1]);
+  if (percent <= 100) return percent / 100;
+  throw new InputError(`--writes must be a percentage from 0 to 100, got "${text}"`);
 }
 
-/** Benchmarks run in a separate process, so that the CLI does not affect the results. */
-async function bench(shell: Shell, args: readonly string[]): Promise<void> {
-  const main = packageFile('dist', 'bench', 'main.js');
-  if (!existsSync(main)) {
-    throw new InputError('the benchmarks are not in the package: run this in a clone of Orlop');
+function parseLoad(shell: Shell<BenchFlags>): Load {
+  const { flags } = shell;
+  const { urls, token, tls, timeoutMs } = resolveConnection(shell);
+  const { database, level } = flags;
+  const connections = parseCount(flags.connections, '--connections', 10_000);
+  const valueBytes = parseSize(flags.valueSize);
+  if (valueBytes < 1 || valueBytes > 32 * MIB)
+    throw new InputError('--value-size must be 1b to 32mb');
+  const durationMs = parseDurationWithUnit(flags.duration);
+  if (durationMs < 1 || durationMs > DAY_MS) throw new InputError('--duration must be 1ms to 1d');
+  const defaultKeys = Math.min(DEFAULT_KEYS, Math.ceil(DEFAULT_DATA_BYTES / valueBytes));
+  const keys = parseCount(flags.keys ?? `${defaultKeys}`, '--keys', 1_000_000_000);
+  const defaultThreads = Math.min(connections, Math.ceil(availableParallelism() / 2));
+  const runId = Buffer.from(systemRandom.bytes(4)).toString('hex');
+  return {
+    urls: urls.map(withScheme),
+    clientOptions: { token, tls, timeoutMs, database, level, name: 'orlop-bench' },
+    threads: parseCount(flags.threads ?? `${defaultThreads}`, '--threads', connections),
+    connections,
+    depth: parseCount(flags.depth, '--depth', Math.floor(MAX_IN_FLIGHT / connections)),
+    rate: flags.rate === undefined ? undefined : parseCount(flags.rate, '--rate', 100_000_000),
+    prefix: `${flags.prefix}${runId}:`,
+    keys,
+    valueBytes,
+    writeShare: parseShare(flags.writes),
+    ttlMs: durationMs + TTL_MARGIN_MS + keys,
+    warmUpMs: Math.min(WARM_UP_MS, durationMs),
+    durationMs,
+  };
+}
+
+async function measure(shell: Shell<BenchFlags>, load: Load, signal: AbortSignal): Promise<Result> {
+  const { warmUpMs, durationMs } = load;
+  // With --json, standard error has nothing but a failure.
+  const progress = shell.flags.json
+    ? undefined
+    : new Progress(shell.stderr, 2 * warmUpMs + durationMs);
+  try {
+    progress?.step(`storing ${plural(load.keys, 'key')}`, warmUpMs);
+    await withClient(shell, (client) => storeKeys(client, load, signal));
+    progress?.step('warming up', warmUpMs);
+    const name = load.rate === undefined ? 'full load' : 'fixed rate';
+    return await runLoad(name, load, signal, () =>
+      progress?.step(`measuring for ${formatDuration(durationMs)}`, durationMs),
+    );
+  } finally {
+    progress?.stop();
   }
-  const isNamed = args[0] !== undefined && !args[0].startsWith('-');
-  const benchArgs = isNamed ? args : [...QUICK, ...args];
-  const child = spawn(process.execPath, [main, ...benchArgs], { stdio: 'inherit' });
-  const [code] = await once(child, 'exit');
-  shell.setExitCode(toExitCode(code));
+}
+
+async function bench(shell: Shell<BenchFlags>): Promise<void> {
+  const load = parseLoad(shell);
+  const { out } = shell.flags;
+  // A directory that cannot be made must not cost the results of a long run.
+  if (out !== undefined) mkdirSync(out, { recursive: true });
+  const startedAt = new Date(systemClock.nowMs()).toUTCString();
+  const stop = new AbortController();
+  const unlisten = onShutdownSignal(() => stop.abort());
+  try {
+    const result = await measure(shell, load, stop.signal);
+    // An address may contain a token.
+    const nodes = load.urls.map((url) => parseAddress(url).url).join(', ');
+    const about = [
+      `orlop bench ${VERSION} against ${nodes}, ${startedAt}`,
+      `${describeData(load)}, under ${load.prefix}`,
+      result.description + (stop.signal.aborted ? ' (interrupted)' : ''),
+    ];
+    const directory = out ?? mkdtempSync(join(tmpdir(), 'orlop-bench-'));
+    const { json, text } = writeReport({ about, results: [result] }, directory);
+    printResult(shell, json, text);
+    if (errorCount(result) > 0) shell.setExitCode(EXIT.server);
+  } finally {
+    unlisten();
+  }
 }
 
 export function define(command: CliCommand): void {
   command
-    .description('Starts a temporary node, runs a benchmark against it and prints the results.')
-    .argument('[args...]', 'benchmark name and its flags')
-    .allowUnknownOption()
-    .addHelpText('after', EXAMPLES)
-    .handle(bench);
+    .description('Loads a running node or cluster with GETs and SETs, and reports their latency.')
+    .option('--duration <time>', 'how long to measure, after a warm-up', '10s')
+    .option('--rate <requests>', 'requests per second in all; by default as many as possible')
+    .option('--connections <count>', 'connections to each node', '8')
+    .option('--depth <count>', 'the most requests in flight per connection', '32')
+    .option('--value-size <size>', 'the size of a value', '100b')
+    .option('--writes <percent>', 'the share of requests that are SETs', '10')
+    .option('--keys <count>', 'by default 100000, or fewer if their values exceed 16mb')
+    .option('--prefix <prefix>', 'the start of every key', 'orlop-bench:')
+    .option('--threads <count>', 'threads that send requests; by default half of the cores')
+    .option('--out <directory>', 'where to write the report; by default a temporary directory')
+    .addOption(levelOption("the cluster's level"));
+  addConnectionFlags(addDatabaseFlag(command)).addHelpText('after', EXAMPLES).handle(bench);
 }

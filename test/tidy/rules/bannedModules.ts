@@ -24,6 +24,7 @@ const FS_ALLOWED = new RegExp(
     'sockets/directSocket',
     '(store|metrics|cli|cli/commands)/\\w+',
     'cli/backup/readBackup',
+    'cli/bench/report',
   ].join('|')})\\.ts$`,
 );
 

@@ -1,6 +1,9 @@
 import { encodeIntoCompressedBase64 } from 'hdr-histogram-js';
 import { describe, expect, test } from 'vitest';
 import { ORLOP } from '../../../bench/lib/binaries.js';
+import { cpuSecondsIn, cpuSecondsOf } from '../../../bench/lib/processCpu.js';
+import { median, type Row, rateText, rowsJson, table, usText } from '../../../bench/lib/report.js';
+import { runOrder } from '../../../bench/server/loadTest.js';
 import {
   distribution,
   LatencyCounts,
@@ -8,10 +11,7 @@ import {
   newLatencies,
   percentileUs,
   TICKS_PER_MS,
-} from '../../../bench/lib/latencies.js';
-import { cpuSecondsIn, cpuSecondsOf } from '../../../bench/lib/processCpu.js';
-import { median, type Row, rateText, rowsJson, table, usText } from '../../../bench/lib/report.js';
-import { runOrder } from '../../../bench/server/loadTest.js';
+} from '../../../src/cli/bench/latencies.js';
 
 const row: Row = {
   system: 'orlop',

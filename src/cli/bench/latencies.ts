@@ -3,7 +3,7 @@ import { build, decodeFromCompressedBase64, type Histogram } from 'hdr-histogram
 
 /** Histogram units per millisecond. */
 export const TICKS_PER_MS = 10_000;
-const TICKS_PER_US = 10;
+export const TICKS_PER_US = 10;
 /** Longer latencies are clamped to this value. */
 export const TICKS_MAX = 60_000 * TICKS_PER_MS;
 
@@ -21,7 +21,7 @@ const FLAT_TICKS = 1 << 18;
 
 /**
  * A fast latency recorder. At depth 1 each request is recorded separately and histogram indexing
- * would be a large part of the driver's work, so the histogram is built once at the end.
+ * would be a large part of a load generator's work, so the histogram is built once at the end.
  */
 export class LatencyCounts {
   readonly #counts = new Uint32Array(FLAT_TICKS);
@@ -50,7 +50,7 @@ export class LatencyCounts {
   }
 }
 
-/** Decodes and merges histograms received from driver processes. */
+/** Decodes and merges histograms received from other threads or processes. */
 export function mergeHistograms(encoded: readonly string[]): Histogram {
   const sum = newLatencies();
   for (const histogram of encoded) sum.add(decodeFromCompressedBase64(histogram, 32));
