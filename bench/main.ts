@@ -1,6 +1,6 @@
 /**
- * Entry point of `npm run bench`. Prints tables, and writes the rows and run metadata to
- * `bench/results/NAME.json`, one file for each benchmark.
+ * Entry point of `npm run bench`, which runs the overview unless benchmarks are named. Those print
+ * tables, and write their rows and run metadata to `bench/results/NAME.json`.
  */
 import { Command, Option } from 'commander';
 import { LISTENERS } from '../src/config/config.js';
@@ -13,7 +13,6 @@ import {
   positiveInteger,
   positiveNumber,
   runBench,
-  selectedOr,
   startRun,
 } from './lib/commandLine.js';
 import { type Row, rowsJson, writeReport } from './lib/report.js';
@@ -69,6 +68,7 @@ const BENCHES: Readonly<Record<string, Bench>> = {
   charges: { run: async (s) => (await import('./core/charges.js')).benchCharges(s) },
   neighbour: { run: async (s) => (await import('./server/neighbour.js')).benchNeighbour(s) },
   'near-cache': { run: async (s) => (await import('./server/nearCache.js')).benchNearCache(s) },
+  overview: { program: () => import('./overview.js') },
   commands: { program: () => import('./commands/main.js') },
   memory: { program: () => import('./memory/main.js') },
   trace: { program: () => import('./trace/main.js') },
@@ -81,7 +81,7 @@ const BENCHES: Readonly<Record<string, Bench>> = {
 };
 const PROGRAMS = Object.keys(BENCHES).filter((name) => BENCHES[name]?.program);
 const NAMES = Object.keys(BENCHES).filter((name) => !PROGRAMS.includes(name));
-const DEFAULT_BENCHES = ['micro', 'scale', 'load', 'http'];
+const SUITE = ['micro', 'scale', 'load', 'http'];
 
 interface Flags extends PeerFlags {
   readonly baseline: readonly string[];
@@ -101,9 +101,9 @@ function commandLine(): Command {
   return new Command('bench')
     .description('Benchmarks Orlop on this machine and compares it with other servers.')
     .argument(
-      '[benches...]',
-      `any of ${NAMES.join(', ')} (default: ${DEFAULT_BENCHES.join(', ')})`,
-      oneOf('benches', NAMES),
+      '<benches...>',
+      `any of ${NAMES.join(', ')}; or suite, for ${SUITE.join(', ')}`,
+      oneOf('benches', [...NAMES, 'suite']),
     )
     .option('--json', 'print the rows as JSON; tables go to stderr', false)
     .option('--keys <number>', 'number of keys', positiveInteger, 1_000_000)
@@ -142,7 +142,8 @@ These must be named first, and have their own flags and --help:
   ${PROGRAMS.join(', ')}
 
 Examples:
-  npm run bench                         micro, scale, load and http (about four minutes)
+  npm run bench                         the overview (about a minute)
+  npm run bench -- suite                micro, scale, load and http (about four minutes)
   npm run bench -- scale --rounds 5     only the thread scaling benchmark
   npm run bench -- embedded --rounds 5  the in-process cache; also takes --baseline DIR
   npm run bench -- peers                compare with Redis, Valkey and memcached
@@ -187,7 +188,7 @@ async function runAll(names: readonly string[], settings: Settings): Promise<Row
 }
 
 async function main(): Promise<void> {
-  const { program } = BENCHES[process.argv[2] ?? ''] ?? {};
+  const { program } = BENCHES[process.argv[2] ?? 'overview'] ?? {};
   if (program !== undefined) {
     // The program parses the other arguments when it is imported.
     process.argv.splice(2, 1);
@@ -196,7 +197,8 @@ async function main(): Promise<void> {
   }
   const command = withPeerOptions(commandLine()).parse();
   const flags = command.opts<Flags>();
-  const rows = await runAll(selectedOr(command, DEFAULT_BENCHES), settingsOf(flags));
+  const names = command.args.flatMap((name) => (name === 'suite' ? SUITE : name));
+  const rows = await runAll(names, settingsOf(flags));
   if (flags.json) process.stdout.write(rowsJson(rows));
 }
 

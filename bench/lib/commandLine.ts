@@ -1,7 +1,7 @@
 /** Argument parsers and start-up code shared by the benchmark commands. */
 import { type Command, InvalidArgumentError } from 'commander';
 import { systemClock } from '../../src/base/clock.js';
-import { codeOf, messageOf } from '../../src/base/errors.js';
+import { messageOf } from '../../src/base/errors.js';
 import { EXIT } from '../../src/cli/exitCodes.js';
 import { collectMetadata, type RunMetadata } from './runMetadata.js';
 
@@ -61,16 +61,9 @@ export function startRun(print: (text: string) => void): Run {
   return { about, seconds: () => ((systemClock.monotonicMs() - startMs) / 1000).toFixed(0) };
 }
 
-/** Explains a missing module: the installed package lacks the development dependencies. */
-function reasonOf(error: unknown): string {
-  if (codeOf(error) !== 'ERR_MODULE_NOT_FOUND') return messageOf(error);
-  return `this benchmark requires a clone of the repository: ${messageOf(error)}`;
-}
-
-/** Runs a benchmark. On failure, prints the reason and sets the exit code. */
+/** Runs a benchmark. On failure, prints the reason and exits, which kills its servers. */
 export function runBench(name: string, main: () => Promise<void>): void {
   main().catch((error: unknown) => {
-    process.stderr.write(`${name}: ${reasonOf(error)}\n`);
-    process.exitCode = EXIT.server;
+    process.stderr.write(`${name}: ${messageOf(error)}\n`, () => process.exit(EXIT.server));
   });
 }

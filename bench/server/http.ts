@@ -7,8 +7,8 @@ import { once } from 'node:events';
 import autocannon from 'autocannon';
 import type { Histogram } from 'hdr-histogram-js';
 import { packageFile } from '../../src/base/packageRoot.js';
-import { CpuComparison, type Side } from '../lib/cpuComparison.js';
 import { newLatencies, percentilesOf, TICKS_PER_MS } from '../../src/cli/bench/latencies.js';
+import { CpuComparison, type Side } from '../lib/cpuComparison.js';
 import { median, metricCells, type Row, table } from '../lib/report.js';
 import { permutation } from '../lib/requestSequence.js';
 import type { Settings } from '../lib/settings.js';
@@ -34,7 +34,7 @@ function valueText(index: number): string {
 const pathOf = (key: number): string => `/v1/keys/${encodeURIComponent(keyText(key))}`;
 
 /** One server under one method. */
-interface Load extends Omit<Side, 'run'> {
+interface Load {
   readonly method: Method;
   readonly port: number;
   /** The body of every reply, if it is not the key's value. */
@@ -84,7 +84,12 @@ function check(method: Method, result: autocannon.Result, failures: readonly str
   );
 }
 
-async function run(load: Load, ms: number, settings: Settings) {
+/** Loads a server for `ms`. Throws on an error, or if a GET returns a wrong value. */
+export async function runHttp(
+  load: Load,
+  ms: number,
+  settings: Pick<Settings, 'keys' | 'connections'>,
+) {
   const { method, port } = load;
   const latencies = newLatencies();
   const failures: string[] = [];
@@ -113,12 +118,12 @@ async function run(load: Load, ms: number, settings: Settings) {
 }
 
 /** Has the throughput and the latencies of its runs, which a `CpuComparison` does not keep. */
-function sideOf(load: Load, settings: Settings) {
-  const runs: Awaited<ReturnType<typeof run>>[] = [];
+function sideOf(load: Load & Omit<Side, 'run'>, settings: Settings) {
+  const runs: Awaited<ReturnType<typeof runHttp>>[] = [];
   return {
     ...load,
     async run(ms: number): Promise<number> {
-      const result = await run(load, ms, settings);
+      const result = await runHttp(load, ms, settings);
       runs.push(result);
       return result.operations;
     },

@@ -49,7 +49,7 @@ export interface VerifyCommand {
 /** A message to a worker thread. */
 export type Command = StoreCommand | OverflowCommand | PrepareCommand | RunCommand | VerifyCommand;
 
-/** A thread's result for a run; all zeros for other commands. */
+/** A thread's result for a run; empty for other commands. */
 export interface ThreadResult {
   readonly operations: number;
   readonly seconds: number;
@@ -57,4 +57,6 @@ export interface ThreadResult {
   readonly cpuSeconds: number;
   /** Number of pauses for memory held by other threads. */
   readonly waits: number;
+  /** An encoded histogram. The operations of a tick all have its duration as their latency. */
+  readonly latencies: string;
 }

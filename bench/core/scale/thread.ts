@@ -1,5 +1,7 @@
 /** A worker thread of the scale benchmark, with a lane in each arena and its own request pool. */
 import { parentPort, workerData } from 'node:worker_threads';
+import { encodeIntoCompressedBase64 } from 'hdr-histogram-js';
+import { LatencyCounts } from '../../../src/cli/bench/latencies.js';
 import { Arena } from '../../../src/store/arena.js';
 import { awaitBarrier } from '../../lib/barrier.js';
 import { encodePool } from '../../lib/driver/pool.js';
@@ -15,7 +17,13 @@ import type { Workload } from './workloads.js';
 const SEED = 41;
 /** Frame size for unmeasured work. */
 const PER_FRAME = 64;
-const EMPTY_RESULT: ThreadResult = { operations: 0, seconds: 0, cpuSeconds: 0, waits: 0 };
+const EMPTY_RESULT: ThreadResult = {
+  operations: 0,
+  seconds: 0,
+  cpuSeconds: 0,
+  waits: 0,
+  latencies: '',
+};
 
 const data = workerData as ThreadData;
 const barrier = new Int32Array(data.barrier);
@@ -55,6 +63,7 @@ function verify(): void {
 }
 
 function run(command: RunCommand): ThreadResult {
+  const latencies = new LatencyCounts();
   awaitBarrier(barrier, command.startsAt);
   const cpuBefore = process.cpuUsage();
   const startMs = performance.now();
@@ -63,8 +72,11 @@ function run(command: RunCommand): ThreadResult {
   let operations = 0;
   let nowMs = startMs;
   while (nowMs < endMs) {
-    operations += job.tick(command.perFrame);
+    const tickStartMs = nowMs;
+    const count = job.tick(command.perFrame);
     nowMs = performance.now();
+    operations += count;
+    latencies.record(nowMs - tickStartMs, count);
   }
   const { user, system } = process.cpuUsage(cpuBefore);
   return {
@@ -72,6 +84,7 @@ function run(command: RunCommand): ThreadResult {
     seconds: (nowMs - startMs) / 1000,
     cpuSeconds: (user + system) / 1e6,
     waits: resident.waits + full.waits - waitsBefore,
+    latencies: encodeIntoCompressedBase64(latencies.histogram()),
   };
 }
 

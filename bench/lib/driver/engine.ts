@@ -38,7 +38,7 @@ interface Sample {
 /** Drives a set of connections to one server. */
 export class Engine {
   readonly #protocol: Protocol;
-  readonly #serverPid: number;
+  readonly #serverPid: number | undefined;
   readonly #connections: Connection[];
   #pool: Pool | undefined;
   #depth = 1;
@@ -57,7 +57,11 @@ export class Engine {
   /** The first failure. It fails the current run, or the next one if none is active. */
   #failure: Error | undefined;
 
-  private constructor(protocol: Protocol, serverPid: number, connections: Connection[]) {
+  private constructor(
+    protocol: Protocol,
+    serverPid: number | undefined,
+    connections: Connection[],
+  ) {
     this.#protocol = protocol;
     this.#serverPid = serverPid;
     this.#connections = connections;
@@ -67,7 +71,7 @@ export class Engine {
   static async open(
     protocol: Protocol,
     port: number,
-    pid: number,
+    pid: number | undefined,
     count: number,
     tls = false,
   ): Promise<Engine> {
@@ -199,7 +203,7 @@ export class Engine {
     const { user, system } = process.cpuUsage();
     return {
       atMs,
-      serverCpuSeconds: cpuSecondsOf(this.#serverPid),
+      serverCpuSeconds: this.#serverPid === undefined ? 0 : cpuSecondsOf(this.#serverPid),
       driverCpuSeconds: (user + system) / 1e6,
     };
   }

@@ -3,12 +3,13 @@
 /** The supported wire protocols, named by server. Valkey uses `redis`. */
 export type System = 'orlop' | 'redis' | 'memcached';
 
-/** Connects to the server with process id `pid` on `port` of localhost. */
+/** Connects to the server on `port` of localhost. */
 export interface OpenCommand {
   readonly kind: 'open';
   readonly system: System;
   readonly port: number;
-  readonly pid: number;
+  /** The server's process, whose CPU time only Linux can report. Without it, that time is 0. */
+  readonly pid?: number;
   readonly connections: number;
   readonly tls?: boolean;
   /** The size of every value, from 100 bytes (the default) to 256 KiB. */
