@@ -188,11 +188,8 @@ export const H_PRESSURE: u32 = 968;
 /** The clock of `recency.ts` and the length of its ticks. */
 export const H_RECENCY_CLOCK: u32 = 1408;
 export const H_RECENCY_QUANTUM: u32 = 1472;
-/** The hands of `lfu.ts` and `sieve.ts`. */
+/** The hand of `lfu.ts`. */
 export const H_LFU_HAND: u32 = 1536;
-export const H_SIEVE_HAND: u32 = 1600;
-/** Whether the SIEVE hand has reached the active segments. */
-export const H_SIEVE_HEAD: u32 = 1608;
 /** W-TinyLFU: sketch increments, blocks left to halve, two region clocks, the hill climber. */
 export const H_SKETCH_COUNT: u32 = 1664;
 export const H_SKETCH_UNHALVED: u32 = 1728;

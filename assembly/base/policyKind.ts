@@ -5,8 +5,7 @@ export const POLICY_FIFO: u32 = 0;
 export const POLICY_S3FIFO: u32 = 1;
 export const POLICY_LRU: u32 = 2;
 export const POLICY_LFU: u32 = 3;
-export const POLICY_SIEVE: u32 = 4;
-export const POLICY_TINYLFU: u32 = 5;
+export const POLICY_TINYLFU: u32 = 4;
 
 /** Whether victims are chosen by sampling rather than by segment order. */
 @inline

@@ -38,7 +38,7 @@ import {
 } from "../table/table";
 import { signalStreamWaiters, signalWaiters } from "../table/waiters";
 import {
-  initialPolicyState, onAdded, onWritten, policyStateAfter, poolAfter, poolAfterEdit,
+  initialPolicyState, onWritten, policyStateAfter, poolAfter, poolAfterEdit,
   poolAfterTombstone, poolForNew, tombstoneState,
 } from "../policy/policy";
 import { poolOfRank, stateOfRank } from "../policy/usage";
@@ -227,7 +227,6 @@ export function write(
 /** Follows the publication of a new value for the key passed to `lookUp`. */
 @inline
 export function finishWrite(hash: u64, item: u32, kind: u32): void {
-  if (present == 0 && itemsMax != 0) onAdded();
   written = item;
   indexExpiry(hash, item);
   onWritten(hash, current == 0);

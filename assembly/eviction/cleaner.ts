@@ -58,10 +58,7 @@ import {
   findItem, findItemWithHint, foundAt, foundEntry, isTentative, resolveTentative,
 } from "../table/table";
 import { flushGhost, ghostAdd, resizeGhost } from "../policy/ghost";
-import {
-  keepsQueuePosition, onEvicted, onSegmentClaimed, policyStateIfKept, poolAfter, shouldKeep,
-  usesGhost,
-} from "../policy/policy";
+import { onEvicted, policyStateIfKept, poolAfter, shouldKeep, usesGhost } from "../policy/policy";
 import { hasOpenedSegment, resetOpenedSegment } from "../collection/treeUpdate";
 import { evictBySampling } from "./admission";
 import {
@@ -294,7 +291,6 @@ function claimVictim(evicting: bool): bool {
     if (header == 0) return false;
     const word = segmentWord(header);
     if (!claim(header, word, victimMode)) continue;
-    if (victimMode == MODE_POLICY && wordPool(word) <= POOL_MAIN) onSegmentClaimed(wordStamp(word));
     resizeGhost(u32(countResident()));
     return true;
   }
@@ -471,10 +467,9 @@ function cleanByPolicy(item: u32, hash: u64, at: u32, entry: u64, pool: u32): vo
   const kept = load<u32>(cleanerState(), CLEANER_KEPT) + itemBytes(item);
   const isOverLimit = isWriteWaiting && keptAlmostAll && kept > segmentBytes / 2;
   const policyState = mustKeep ? u8(0) : u8(policyStateIfKept(item, pool));
-  const cursor = keepsQueuePosition() ? CURSOR_COMPACT_MAIN : CURSOR_MAIN;
-  const age = keepsQueuePosition() ? wordStamp(segmentWord(load<u32>(cleanerState()))) : 0;
   const mayKeep = itemsMax != 0 ? keptInRow < KEPT_IN_ROW_MAX : mustKeep || !isOverLimit;
-  if (!mayKeep || !relocateItem(item, hash, at, entry, cursor, stubReserve(), age, policyState)) {
+  const reserve = stubReserve();
+  if (!mayKeep || !relocateItem(item, hash, at, entry, CURSOR_MAIN, reserve, 0, policyState)) {
     evict(item, hash, at, entry, pool, COUNTER_EVICTED_FORCED);
     return;
   }

@@ -19,13 +19,12 @@
  *   victim   0 key u64 | 8 word u64 | 16 header u32 | 20 zero
  */
 import {
-  L_VICTIMS, lane, laneAt, lanes, policy, segmentBytes, segments, tierMinBytes,
+  L_VICTIMS, lane, laneAt, lanes, segmentBytes, segments, tierMinBytes,
 } from "../base/layout";
-import { POLICY_SIEVE, usesSampling } from "../base/policyKind";
+import { usesSampling } from "../base/policyKind";
 import { removableUntil } from "../memory/expiryHorizon";
 import {
-  CURSOR_COMPACT_MAIN, CURSOR_COMPACT_STUB, CURSOR_MAIN, CURSOR_STUB, hasTrees, isShortOfStubSpace,
-  sealCursor,
+  CURSOR_COMPACT_STUB, CURSOR_STUB, hasTrees, isShortOfStubSpace, sealCursor,
 } from "../memory/allocator";
 import { pooledPageBytes } from "../memory/pages";
 import {
@@ -36,7 +35,6 @@ import {
 import { STUB_SHARE_PERCENT, sealStubsEarly, tierIsFull } from "../memory/stub";
 import { nowMs } from "../memory/version";
 import { SMALL_SHARE_PERCENT, setCorrelatedPeriod } from "../policy/s3fifo";
-import { setSieveAtHead, sieveHasPassed, sieveLimit, sieveOrder } from "../policy/sieve";
 import { NODES_ANY, NODES_DUE, findNodeVictim } from "./nodeCleaner";
 import { sweepSample } from "./sweep";
 import { shouldCleanTombstones } from "./tombstones";
@@ -145,9 +143,7 @@ function scanSegments(): void {
   deadBytes = tombstoneBytes = 0;
   for (let list: u32 = 0; list < VICTIM_LISTS; list++) clearList(listAt(list));
   const last = listAt(LIST_ALIVE) + (limit - 1) * VICTIM_BYTES;
-  // SIEVE needs the true next segment for its hand, so it never stops early.
-  const scanAll = policy == POLICY_SIEVE;
-  for (let i: u32 = 0; i < segments && (scanAll || load<u64>(last) != 0); i++) {
+  for (let i: u32 = 0; i < segments && load<u64>(last) != 0; i++) {
     const header = segmentHeader(scanPosition);
     if (++scanPosition >= segments) scanPosition = 0;
     const word = segmentWord(header);
@@ -161,9 +157,7 @@ function scanSegments(): void {
     else stubSegments++;
     if (state == SEGMENT_ACTIVE) continue;
     const list = pool == POOL_STUB ? LIST_STUB : pool == POOL_SMALL ? LIST_SMALL : LIST_MAIN;
-    const hasHand = policy == POLICY_SIEVE && pool != POOL_STUB;
-    const order = hasHand ? sieveOrder(wordStamp(word)) : wordStamp(word);
-    insertVictim(listAt(list), limit, order, word, header);
+    insertVictim(listAt(list), limit, wordStamp(word), word, header);
     rateByLiveBytes(header, word, limit);
   }
   hasManyDeadSegments = load<u64>(last) == 0;
@@ -229,18 +223,9 @@ function selectOne(header: u32, word: u64, mode: u32): bool {
   return true;
 }
 
-/**
- * Chooses the next victims; false if there are none. With an item limit, a SIEVE hand that has
- * passed all sealed segments continues into this lane's active segment. Otherwise it wraps around,
- * because an active segment holds many items that were only just written.
- */
+/** Chooses the next victims; false if there are none. */
 function choose(evicting: bool): bool {
   scanSegments();
-  if (evicting && policy == POLICY_SIEVE && sieveHasPassed(load<u64>(listAt(LIST_MAIN)))) {
-    const atHead = sealCursor(CURSOR_MAIN);
-    setSieveAtHead(atHead);
-    if (atHead || sealCursor(CURSOR_COMPACT_MAIN)) scanSegments();
-  }
   const wasUnderPressure = isUnderPressure();
   if (!evicting) setPressure(false);
   if (selectFrom(LIST_ALIVE, MODE_DEAD, 0)) return true;
@@ -314,8 +299,7 @@ export function selectNodes(scope: u32): bool {
 /** Selects victims from the small or main pool; false if there are none. */
 function selectItemSegments(): bool {
   const first = isSmallPoolOverShare() ? LIST_SMALL : LIST_MAIN;
-  const keyMax = policy == POLICY_SIEVE ? sieveLimit(load<u64>(listAt(LIST_MAIN))) : KEY_MAX;
-  return selectFrom(first, MODE_POLICY, keyMax) || selectFrom(first ^ 3, MODE_POLICY, keyMax);
+  return selectFrom(first, MODE_POLICY, KEY_MAX) || selectFrom(first ^ 3, MODE_POLICY, KEY_MAX);
 }
 
 /** Seals this lane's active segments of items, but not of stubs; returns whether there were any. */

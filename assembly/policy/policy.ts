@@ -2,7 +2,7 @@
  * Dispatches to the configured eviction policy. Segments and the table are the same for all
  * policies. A policy chooses the pool of a new item, is notified of hits and chooses victims:
  *
- *   queue-based   fifo, s3fifo, sieve: segments in age order form the queue. The cleaner walks
+ *   queue-based   fifo, s3fifo: segments in age order form the queue. The cleaner walks
  *                 the next segment and asks the policy whether to keep each item.
  *   sampling      lru, lfu: the item with the lowest eviction score in a sample is evicted,
  *                 wherever it is. The cleaner only compacts.
@@ -11,14 +11,11 @@
  *
  * Each policy's file names its source.
  */
-import { policy, segments } from "../base/layout";
-import {
-  POLICY_LFU, POLICY_LRU, POLICY_S3FIFO, POLICY_SIEVE, POLICY_TINYLFU,
-} from "../base/policyKind";
-import { CURSOR_MAIN, sealCursor } from "../memory/allocator";
+import { policy } from "../base/layout";
+import { POLICY_LFU, POLICY_LRU, POLICY_S3FIFO, POLICY_TINYLFU } from "../base/policyKind";
 import { itemPolicyState } from "../memory/item";
 import { isTombstone } from "../memory/itemStatus";
-import { POOL_MAIN, POOL_SMALL, freeHint } from "../memory/segment";
+import { POOL_MAIN, POOL_SMALL } from "../memory/segment";
 import { isStub } from "../memory/stub";
 import { poolOfItem } from "../table/entry";
 import { ghostAdd } from "./ghost";
@@ -29,7 +26,6 @@ import { readRecency, stampAccess } from "./recency";
 import {
   S3FIFO_FREQUENCY_MAX, s3fifoFrequencyIfKept, s3fifoHit, s3fifoPool, s3fifoShouldKeep,
 } from "./s3fifo";
-import { sieveAdvance, sieveHit, sieveIsAtHead } from "./sieve";
 import {
   TINYLFU_NEW, TINYLFU_SAMPLE, tinylfuBegin, tinylfuCandidatePool, tinylfuEnd, tinylfuHit,
   tinylfuPool, tinylfuScore, tinylfuStateAfter, tinylfuWritten,
@@ -100,7 +96,6 @@ export function onHit(hash: u64, item: u32): void {
   if (policy == POLICY_S3FIFO) s3fifoHit(item);
   else if (policy == POLICY_LRU) lruHit(item);
   else if (policy == POLICY_LFU) lfuHit(item);
-  else if (policy == POLICY_SIEVE) sieveHit(item);
   else if (policy == POLICY_TINYLFU) tinylfuHit(hash, item);
   if (noticeBuffer == 0) return;
   if (isSampledHit()) addNotice(item, usageOf(hash, item));
@@ -119,16 +114,7 @@ export function policyStateAfter(item: u32): u32 {
   if (policy == POLICY_S3FIFO) return min<u32>(itemPolicyState(item) + 1, S3FIFO_FREQUENCY_MAX);
   if (policy == POLICY_LRU) return stampAccess();
   if (policy == POLICY_LFU) return isStub(item) ? LFU_INITIAL : lfuAfterHit(itemPolicyState(item));
-  if (policy == POLICY_TINYLFU) return tinylfuStateAfter(itemPolicyState(item));
-  return policy == POLICY_SIEVE ? 1 : 0;
-}
-
-/** Called after an insert, only if there is an item limit. */
-@inline
-export function onAdded(): void {
-  if (policy == POLICY_SIEVE && sieveIsAtHead() && freeHint() > segments / 4) {
-    sealCursor(CURSOR_MAIN);
-  }
+  return policy == POLICY_TINYLFU ? tinylfuStateAfter(itemPolicyState(item)) : 0;
 }
 
 @inline
@@ -155,26 +141,13 @@ export function evictionScore(item: u32): u32 {
 /** Whether the cleaner keeps an item that it finds in `pool`. */
 @inline
 export function shouldKeep(item: u32, pool: u32): bool {
-  if (policy == POLICY_S3FIFO) return s3fifoShouldKeep(itemPolicyState(item), pool);
-  return policy == POLICY_SIEVE && itemPolicyState(item) != 0;
+  return policy == POLICY_S3FIFO && s3fifoShouldKeep(itemPolicyState(item), pool);
 }
 
 /** The policy state of an item after the cleaner has kept it. */
 @inline
 export function policyStateIfKept(item: u32, pool: u32): u32 {
   return policy == POLICY_S3FIFO ? s3fifoFrequencyIfKept(itemPolicyState(item), pool) : 0;
-}
-
-/** Whether kept items retain their queue position rather than moving to the tail. */
-@inline
-export function keepsQueuePosition(): bool {
-  return policy == POLICY_SIEVE;
-}
-
-/** Called when the cleaner claims a segment of this age for eviction. */
-@inline
-export function onSegmentClaimed(age: u64): void {
-  if (policy == POLICY_SIEVE) sieveAdvance(age);
 }
 
 /** Whether evictions from `pool` are recorded in the ghost. */

@@ -10,9 +10,7 @@
  * a notice that is repeated, or comes from several owners, does not add up.
  */
 import { policy } from "../base/layout";
-import {
-  POLICY_LFU, POLICY_LRU, POLICY_S3FIFO, POLICY_SIEVE, POLICY_TINYLFU,
-} from "../base/policyKind";
+import { POLICY_LFU, POLICY_LRU, POLICY_S3FIFO, POLICY_TINYLFU } from "../base/policyKind";
 import { CURSOR_MAIN, survivorReserve } from "../memory/allocator";
 import { ITEM_POLICY_STATE, ITEM_SPECIAL_FLAGS, itemFlags, itemPolicyState } from "../memory/item";
 import { POOL_MAIN } from "../memory/segment";
@@ -27,7 +25,6 @@ import { addNotice, takeCredit } from "./readNotices";
 import { AGE_MAX, AGE_TARGET, ageOfStamp, clampAge, stampOfAge } from "./recency";
 import { REGION_PROTECTED, REGION_WINDOW } from "./regions";
 import { S3FIFO_FREQUENCY_MAX } from "./s3fifo";
-import { sieveHit } from "./sieve";
 import { sketchAdd, sketchFrequency } from "./sketch";
 import { tinylfuAccess, tinylfuScore, tinylfuStateOfScore } from "./tinylfu";
 
@@ -72,7 +69,6 @@ export function applyUsage(hash: u64, at: u32, entry: u64, usage: u32): void {
   if (policy == POLICY_S3FIFO) applyToS3fifo(hash, at, entry, usage);
   else if (policy == POLICY_LRU) lruHit(item);
   else if (policy == POLICY_LFU) lfuRaise(item, frequency);
-  else if (policy == POLICY_SIEVE) sieveHit(item);
   else if (policy == POLICY_TINYLFU) {
     for (let n = sketchFrequency(hash); n < frequency; n++) sketchAdd(hash);
     tinylfuAccess(item);
@@ -112,7 +108,7 @@ export function stateOfRank(rank: u32): u32 {
   if (policy == POLICY_S3FIFO) return min<u32>(rank >> 1, S3FIFO_FREQUENCY_MAX);
   if (policy == POLICY_LRU) return stampOfAge(AGE_MAX - min<u32>(rank, AGE_MAX));
   if (policy == POLICY_TINYLFU) return tinylfuStateOfScore(rank);
-  return policy == POLICY_LFU ? rank : u32(rank != 0);
+  return policy == POLICY_LFU ? rank : 0;
 }
 
 export function poolOfRank(rank: u32): u32 {

@@ -17,7 +17,7 @@ threads: 0
 memory: 64mb
 max-value: 4mb
 
-# Eviction policy: s3fifo, lru, lfu, tinylfu, sieve or fifo.
+# Eviction policy: s3fifo, lru, lfu, tinylfu or fifo.
 policy: s3fifo
 
 # Verbose, human-readable logs.

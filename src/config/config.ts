@@ -5,7 +5,7 @@ import { maxFrameBytes } from '../base/frameLimit.js';
 import type { HostPort } from '../base/hosts.js';
 
 /** Eviction policies. */
-export const POLICIES = ['s3fifo', 'lru', 'lfu', 'tinylfu', 'sieve', 'fifo'] as const;
+export const POLICIES = ['s3fifo', 'lru', 'lfu', 'tinylfu', 'fifo'] as const;
 export type Policy = (typeof POLICIES)[number];
 
 /** Maximum number of arenas per store; the arena index must fit in a byte. */

@@ -46,8 +46,7 @@ const POLICY_CODES: Readonly<Record<Policy, number>> = {
   s3fifo: 1,
   lru: 2,
   lfu: 3,
-  sieve: 4,
-  tinylfu: 5,
+  tinylfu: 4,
 };
 
 const MAX_ITEMS_MAX = 2 ** 31 - 1;

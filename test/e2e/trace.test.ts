@@ -21,7 +21,7 @@ interface Row {
 const ENTRY = packageFile('dist', 'bench', 'trace', 'main.js');
 const OUTPUT_BYTES_MAX = 2 ** 24;
 const REQUESTS = 300_000;
-const POLICIES = ['s3fifo', 'lru', 'lfu', 'sieve', 'fifo'];
+const POLICIES = ['s3fifo', 'lru', 'lfu', 'fifo'];
 const CAPACITIES = byTier({ ci: '10%', nightly: '500,2000,10%' });
 const run = promisify(execFile);
 

@@ -33,7 +33,7 @@ const READ_AWARE_POLICIES = POLICIES.filter((policy) => policy !== 'fifo');
  * Their read notices do not rank the keys in use, so a node that refills from a larger one keeps an
  * arbitrary part of those, and has to learn from reads which are hot.
  */
-const UNRANKED_POLICIES: readonly Policy[] = ['lru', 'sieve'];
+const UNRANKED_POLICIES: readonly Policy[] = ['lru'];
 const VALUE_BYTES = 500;
 const WARM_READS = 20_000;
 const REWARM_READS = 5000;

@@ -163,7 +163,7 @@ it('keeps every copy of values and collections in use, with more nodes than copi
 });
 
 it('a node that owns a key again does not serve its old copy if the new one was evicted', () => {
-  const cluster = new FullCluster('sieve', 'multi-master', 'abcd');
+  const cluster = new FullCluster('s3fifo', 'multi-master', 'abcd');
   const key = cluster.keyWithOwners('a', 'b', 'd');
   // As left behind by the join of d.
   const flags = wire.FLAG_VERSION;
@@ -186,7 +186,7 @@ it('a node that owns a key again does not serve its old copy if the new one was 
 describe.each(['multi-master', 'primary-replica'] as const)('%s: an evicted key', (strategy) => {
   /** Nodes b and c have evicted the key, which clients read at a. */
   function setUp(): { cluster: FullCluster; key: string } {
-    const cluster = new FullCluster('sieve', strategy);
+    const cluster = new FullCluster('s3fifo', strategy);
     const key = cluster.keyWithOwners('a', 'b', 'c');
     cluster.call('a', set(key, 'value'));
     cluster.world.run(SECOND_MS);
@@ -238,7 +238,8 @@ describe.each(['multi-master', 'primary-replica'] as const)('%s: an evicted key'
 
   it('is copied back by a sample of its reads if the notice was lost', () => {
     const { cluster, key } = setUp();
-    cluster.call('a', get(key));
+    // After three hits, S3-FIFO's count no longer changes, so only the sample reports more.
+    cluster.callAll('a', Array(3).fill(get(key)));
     cluster.world.run(SECOND_MS);
     cluster.evict('b', key);
     cluster.callAll('a', Array(100).fill(get(key)));

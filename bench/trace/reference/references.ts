@@ -9,7 +9,6 @@ import { Lru } from './lru.js';
 import { Opt } from './opt.js';
 import { RedisLfu } from './redisLfu.js';
 import { S3Fifo } from './s3fifo.js';
-import { Sieve } from './sieve.js';
 import { countMisses, type Simulation } from './simulation.js';
 import { TinyLfu } from './tinylfu.js';
 
@@ -32,7 +31,6 @@ const SIMULATIONS: Readonly<Record<Policy, Simulate>> = {
   lfu: ({ keyCount }, capacity, { seed }) => new RedisLfu(capacity, keyCount, seededRandom(seed)),
   tinylfu: ({ keyCount }, capacity, { seed }) =>
     new TinyLfu(capacity, keyCount, seededRandom(seed)),
-  sieve: ({ keyCount }, capacity) => new Sieve(capacity, keyCount),
   fifo: ({ keyCount }, capacity) => new Fifo(capacity, keyCount),
 };
 

@@ -40,7 +40,7 @@ const SEGMENTS_PER_LANE = 16;
 const FRAME_MAX = 64;
 /**
  * A frame is at most the capacity divided by this. Batching and concurrent threads reorder
- * requests. SIEVE is the most sensitive: at 1/128, it missed 5 % less with two threads.
+ * requests, which changes the miss ratio if a frame is a large share of the cache.
  */
 const FRAMES = 512;
 

@@ -212,7 +212,7 @@ describe('the disk tier', () => {
   });
 
   // The other tests cover the default policy, and the model tests all of them.
-  const policies = byTier({ ci: ['lru'], nightly: ['lru', 'lfu', 'tinylfu', 'sieve', 'fifo'] });
+  const policies = byTier({ ci: ['lru'], nightly: ['lru', 'lfu', 'tinylfu', 'fifo'] });
   it.each(policies)('works with %s', VARIANT, async (policy) => {
     await start('--policy', policy);
     await withClient(async (client) => {

@@ -149,7 +149,7 @@ describe('validation errors', () => {
       /^memory: "lots" is not a size: .*512mb.*\(environment ORLOP_MEMORY\)$/,
     );
     expect(loadError({ flags: { policy: 'clock' } })).toBe(
-      'policy: must be one of s3fifo, lru, lfu, tinylfu, sieve, fifo (flag --policy)',
+      'policy: must be one of s3fifo, lru, lfu, tinylfu, fifo (flag --policy)',
     );
     expect(loadError({ file: write('list.yaml', 'port: [1, 2]\n') })).toMatch(
       /^port: must be a sing/,

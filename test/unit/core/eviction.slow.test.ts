@@ -9,7 +9,7 @@ import { OP, STATUS } from '../../support/wire.js';
 import { zipf } from '../../support/zipf.js';
 
 /** Policies that never evict a new item before older ones. */
-const ALWAYS_ADMITTING = ['s3fifo', 'lru', 'sieve', 'fifo'] as const;
+const ALWAYS_ADMITTING = ['s3fifo', 'lru', 'fifo'] as const;
 
 /** Hit ratio of a cache-aside workload: every miss is followed by a write. */
 function hitRatio(rig: Rig, keys: Iterable<number>): number {
@@ -78,8 +78,8 @@ describeBuilds('a full arena in steady state', (open) => {
     expect(evicted.chain).toBeLessThan(evicted.policy / 15);
   });
 
-  test.each(['s3fifo', 'sieve'] as const)('keeps densely packed hot items (%s)', (policy) => {
-    const rig = open({ memoryBytes: 2 * MIB, segmentBytes: 16_384, policy });
+  test('keeps densely packed hot items', () => {
+    const rig = open({ memoryBytes: 2 * MIB, segmentBytes: 16_384, policy: 's3fifo' });
     const hotKeys = Array.from({ length: 2000 }, (_, n) => `proved ${n}`);
     rig.run(hotKeys.map((key) => ({ op: OP.SET, key, value: 'x'.repeat(100) })));
     rig.run(hotKeys.map((key) => ({ op: OP.GET, key })));
@@ -198,18 +198,6 @@ describeBuilds('a full arena', (open) => {
     rig.get('late');
     fill(rig, 4200, 8000, 300);
     expect([rig.get('early'), rig.get('late')]).toEqual([undefined, 'v']);
-  });
-
-  test('sieve evicts old items before new ones despite overwrites', () => {
-    const rig = open({ memoryBytes: 2 * MIB, segmentBytes: 4096, policy: 'sieve' });
-    const count = 20_000;
-    for (let index = 0; index < count; index++) {
-      rig.call({ op: OP.SET, key: `key ${index}`, value: 'x'.repeat(300) });
-      const hot = Array.from({ length: 20 }, (_, n) => ({ op: OP.SET, key: `hot ${n}` }));
-      if (index % 10 === 0) rig.run(hot.map((set) => ({ ...set, value: 'y'.repeat(300) })));
-    }
-    const latest = Array.from({ length: 1000 }, (_, n) => `key ${count - 1 - n}`);
-    expect(latest.filter((key) => rig.get(key) === undefined)).toEqual([]);
   });
 
   test('s3fifo has a higher hit ratio than fifo on a workload with scans', () => {

@@ -19,7 +19,7 @@ import { FLAG, OP, STATUS } from '../../support/wire.js';
 
 const PEEK = FLAG.PEEK | FLAG.WITH_META | FLAG.NO_VALUE;
 const HOUR_MS = 3_600_000;
-const POLICIES = ['fifo', 's3fifo', 'lru', 'lfu', 'sieve', 'tinylfu'] as const;
+const POLICIES = ['fifo', 's3fifo', 'lru', 'lfu', 'tinylfu'] as const;
 const cacheKey = (name: string): Uint8Array => storedKey(1, Buffer.from(name));
 
 /** Database 0 is durable. */

@@ -7,7 +7,7 @@ import { FLAG, OP, STATUS } from '../../support/wire.js';
 
 const PEEK = FLAG.PEEK | FLAG.WITH_META | FLAG.NO_VALUE;
 const DAY_MS = 24 * 3_600_000;
-const POLICIES = ['fifo', 's3fifo', 'lru', 'lfu', 'sieve', 'tinylfu'] as const;
+const POLICIES = ['fifo', 's3fifo', 'lru', 'lfu', 'tinylfu'] as const;
 
 type Settings = Parameters<Open>[0];
 

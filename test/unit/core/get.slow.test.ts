@@ -49,7 +49,7 @@ describeBuilds('get', (open) => {
   });
 
   test('with INSPECT does not keep a key from being evicted', () => {
-    const rig = open({ policy: 'sieve', memoryBytes: 6 * MIB, maxValueBytes: 65_536 });
+    const rig = open({ policy: 's3fifo', memoryBytes: 6 * MIB, maxValueBytes: 65_536 });
     const value = 'x'.repeat(2000);
     for (const key of ['read', 'inspected']) rig.set(key, value);
     for (let n = 0; n < 10_000; n++) {

@@ -83,7 +83,7 @@ test('a value that is not in pages is built in steps', () => {
   expect(keyspace.run('smismember k m0 m33999 m34000')).toEqual([1, 1, 0]);
 });
 
-test.each(['s3fifo', 'fifo', 'sieve', 'lru', 'lfu', 'tinylfu'] as const)(
+test.each(['s3fifo', 'fifo', 'lru', 'lfu', 'tinylfu'] as const)(
   'a full arena makes room for the steps under %s',
   (policy) => {
     const rig = new Rig({ policy });

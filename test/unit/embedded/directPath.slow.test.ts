@@ -12,7 +12,7 @@ import {
 import { replayLine, seed } from '../../support/seed.js';
 
 const FILE = 'test/unit/embedded/directPath.slow.test.ts';
-const POLICIES = ['s3fifo', 'lru', 'lfu', 'tinylfu', 'sieve', 'fifo'] as const;
+const POLICIES = ['s3fifo', 'lru', 'lfu', 'tinylfu', 'fifo'] as const;
 
 let nowMs = 1_750_000_000_000;
 let clockReads = 0;

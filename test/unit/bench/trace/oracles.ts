@@ -52,30 +52,6 @@ export function lfu(capacity: number): Oracle {
   };
 }
 
-export function sieve(capacity: number): Oracle {
-  const entries: { key: number; visited: boolean }[] = [];
-  let hand = 0;
-  return (key) => {
-    const entry = entries.find((other) => other.key === key);
-    if (entry !== undefined) {
-      entry.visited = true;
-      return true;
-    }
-    if (entries.length === capacity) {
-      hand %= capacity;
-      while (entries[hand]?.visited) {
-        (entries[hand] as { visited: boolean }).visited = false;
-        hand = (hand + 1) % capacity;
-      }
-      entries.splice(hand, 1);
-      // The hand stays on the next newer key, wrapping around to the oldest.
-      if (hand === entries.length) hand = 0;
-    }
-    entries.push({ key, visited: false });
-    return false;
-  };
-}
-
 export function s3fifo(capacity: number, promotion: number): Oracle {
   const small: number[] = [];
   const main: number[] = [];

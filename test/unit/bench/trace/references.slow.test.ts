@@ -7,7 +7,6 @@ import { Opt } from '../../../../bench/trace/reference/opt.js';
 import { RedisLfu } from '../../../../bench/trace/reference/redisLfu.js';
 import { referenceMisses } from '../../../../bench/trace/reference/references.js';
 import { S3Fifo } from '../../../../bench/trace/reference/s3fifo.js';
-import { Sieve } from '../../../../bench/trace/reference/sieve.js';
 import { countMisses, type Simulation } from '../../../../bench/trace/reference/simulation.js';
 import { Sketch } from '../../../../bench/trace/reference/sketch.js';
 import { TinyLfu } from '../../../../bench/trace/reference/tinylfu.js';
@@ -41,7 +40,6 @@ const PAIRS: Readonly<Record<string, Pair>> = {
   LRU: { simulation: (c, k) => new Lru(c, k), oracle: oracles.lru },
   FIFO: { simulation: (c, k) => new Fifo(c, k), oracle: oracles.fifo },
   LFU: { simulation: (c, k) => new Lfu(c, k), oracle: oracles.lfu },
-  SIEVE: { simulation: (c, k) => new Sieve(c, k), oracle: oracles.sieve },
   'S3-FIFO, one hit': {
     simulation: (c, k) => new S3Fifo(c, k, 1),
     oracle: (c) => oracles.s3fifo(c, 1),

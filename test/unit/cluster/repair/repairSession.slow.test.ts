@@ -380,7 +380,7 @@ describe('bulk transfer', () => {
   });
 
   test('brings the keys in use first', async () => {
-    const [a, b] = [new TestReplica(), new TestReplica({ policy: 'sieve' })];
+    const [a, b] = [new TestReplica(), new TestReplica({ policy: 'lfu' })];
     fill([b], 6000);
     b.rig.get('key 7');
     const shouldContinue = (): boolean => a.rig.store.stats().items === 0;

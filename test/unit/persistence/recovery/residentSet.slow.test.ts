@@ -24,7 +24,7 @@ import { FullNode, type FullNodeOptions } from '../support/fullNode.js';
 import { GOLDEN_KEYS } from '../support/goldenLogs.js';
 
 const REPLAY = replayLine('test/unit/persistence/recovery/residentSet.slow.test.ts');
-const POLICIES: Policy[] = ['s3fifo', 'lru', 'lfu', 'sieve', 'tinylfu', 'fifo'];
+const POLICIES: Policy[] = ['s3fifo', 'lru', 'lfu', 'tinylfu', 'fifo'];
 const TIER = { minValueBytes: 256, bytes: 256 * MIB, stubs: 10_000 };
 
 /** The rank of each key whose value is in memory. */
