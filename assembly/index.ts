@@ -40,6 +40,7 @@ export {
   CURSORS, CURSOR_BYTES, CURSOR_NEXT, CURSOR_END, CURSOR_SEGMENT, CURSOR_LEAF, CURSOR_COMMITTED,
 } from "./memory/allocator";
 export { closeGate, haveLanesLeft, isGateClosed, openGate } from "./memory/exclusiveSection";
+export { FINGERPRINT_PREFIX_BYTES } from "./memory/fingerprint";
 export {
   ITEM_HEADER_BYTES, ITEM_LONG_HEADER_BYTES, ITEM_ALIGN, STATE_MASK, STATE_LIVE, STATE_PENDING,
   ITEM_TOMBSTONE,

@@ -14,7 +14,7 @@ import { PAGE_LIST_HEADER } from "./pages";
 import { isStub, stubLength, stubPrefixHash } from "./stub";
 
 /** The length of the value prefix that is hashed; less than a page. */
-const PREFIX_BYTES: u32 = 128;
+export const FINGERPRINT_PREFIX_BYTES: u32 = 128;
 const FACTOR: u64 = 0x9e3779b97f4a7c15;
 
 @inline
@@ -40,7 +40,7 @@ export function mixBytes(sum: u64, at: u32, length: u32): u64 {
 /** Hashes the first of the `length` bytes at `at`. */
 export function hashPrefix(at: u32, length: u32): u32 {
   // Only the high half of a sum depends on all bits of its last word.
-  return u32(mixBytes(0, at, min<u32>(length, PREFIX_BYTES)) >> 32);
+  return u32(mixBytes(0, at, min<u32>(length, FINGERPRINT_PREFIX_BYTES)) >> 32);
 }
 
 /** The hash of the first bytes of an item that is not a stub; 0 for a large collection. */

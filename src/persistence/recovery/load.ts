@@ -25,7 +25,7 @@ import { scanFinishedFile } from '../format/verify.js';
 import { hashKey, KeyFilter } from './keyFilter.js';
 import { LoadProgress } from './loadProgress.js';
 import { PartSeries } from './partSeries.js';
-import { type LogPosition, PurgeIndex } from './purgeIndex.js';
+import { type LogPosition, PurgeAndTieIndex } from './purgeAndTieIndex.js';
 import { type Renewal, RenewalIndex } from './renewalIndex.js';
 import { Replayer } from './replayer.js';
 import { ResidentSet, type Residents } from './residentSet.js';
@@ -36,7 +36,7 @@ import { ResidentSet, type Residents } from './residentSet.js';
  * - `located`: load values, and the locations of large ones.
  * - `stubs`: load only the locations of large values.
  * - `keys`: load nothing; add the keys of puts and edits to the key filter.
- * - `purges`: load nothing; build the purge index.
+ * - `purgesAndTies`: load nothing; build the index of purges and ties.
  * - `renewals`: load nothing; build the renewal index.
  * - `newest`: load nothing; find the newest record of each key of the resident set.
  * - `forget`: load nothing; drop tombstones, but those of replicated deletes only in the range.
@@ -46,7 +46,7 @@ export type LoadMode =
   | 'located'
   | 'stubs'
   | 'keys'
-  | 'purges'
+  | 'purgesAndTies'
   | 'renewals'
   | 'newest'
   | 'forget';
@@ -89,8 +89,8 @@ export interface LoadTask {
   readonly keys: SharedArrayBuffer | undefined;
   /** `keys` is the buffer of a `KeyFilter`. */
   readonly edited?: { readonly keys: SharedArrayBuffer; readonly step: EditedStep } | undefined;
-  /** Buffer of a `PurgeIndex`. Purged records are skipped. */
-  readonly purges: SharedArrayBuffer | undefined;
+  /** Buffer of a `PurgeAndTieIndex`. Purged records are skipped. */
+  readonly purgesAndTies: SharedArrayBuffer | undefined;
   /** Buffer of a `RenewalIndex`. */
   readonly renewals?: SharedArrayBuffer | undefined;
   /** The resident set, which gives the loaded values their ranks. */
@@ -148,7 +148,7 @@ class Loader {
   readonly #step: EditedStep | undefined;
   /** Whether this pass loads the edited keys. */
   readonly #loadsEdited: boolean;
-  readonly #purges: PurgeIndex | undefined;
+  readonly #purgesAndTies: PurgeAndTieIndex | undefined;
   readonly #renewals: RenewalIndex | undefined;
   readonly #residents: ResidentSet | undefined;
   readonly #hasRanks: boolean;
@@ -167,6 +167,7 @@ class Loader {
     this.#replayer = new Replayer({
       lane: store.openLane(task.lane),
       permissions: store.constant('PERMISSIONS_ALL'),
+      fingerprintPrefixBytes: store.constant('FINGERPRINT_PREFIX_BYTES'),
       nowMs: task.nowMs,
       keepsExpired: this.#loadsEdited,
       pause: deps.pause,
@@ -176,7 +177,7 @@ class Loader {
       return { high: Number(version >> 32n), low: Number(version & 0xffff_ffffn) };
     });
     this.#keys = task.keys && new KeyFilter(task.keys);
-    this.#purges = task.purges && new PurgeIndex(task.purges);
+    this.#purgesAndTies = task.purgesAndTies && new PurgeAndTieIndex(task.purgesAndTies);
     this.#renewals = task.renewals && new RenewalIndex(task.renewals);
     this.#residents = task.residents && new ResidentSet(task.residents);
     this.#hasRanks = task.residents?.policy === store.arenas[0]?.headerWord('H_POLICY')[0];
@@ -229,7 +230,7 @@ class Loader {
     while (cursor.next()) {
       if (cursor.kind === 'footer' || cursor.kind === 'positions') continue;
       records++;
-      if (mode === 'purges') this.#indexPurge(scan, cursor);
+      if (mode === 'purgesAndTies') this.#indexPurgeOrTie(scan, cursor);
       else if (mode === 'renewals') this.#indexRenewal(scan, cursor);
       else if (this.#shouldLoad(scan, cursor)) this.#loadRecord(scan, cursor);
     }
@@ -237,10 +238,10 @@ class Loader {
     this.#progress.add(this.#task.thread, 'bytes', scan.recordsEnd - scan.recordsAt);
   }
 
-  #indexPurge(scan: FileScan, cursor: RecordCursor): void {
+  #indexPurgeOrTie(scan: FileScan, cursor: RecordCursor): void {
     if (cursor.kind === 'purge')
-      this.#purges?.add(scan.bytes, cursor, this.#positionOf(scan, cursor));
-    else if (cursor.isTie()) this.#purges?.addTie(scan.bytes, cursor);
+      this.#purgesAndTies?.addPurge(scan.bytes, cursor, this.#positionOf(scan, cursor));
+    else if (cursor.isTie()) this.#purgesAndTies?.addTie(scan.bytes, cursor);
   }
 
   #indexRenewal(scan: FileScan, cursor: RecordCursor): void {
@@ -261,7 +262,8 @@ class Loader {
     const { mode, nowMs } = this.#task;
     // The resident set selects a put by its own version.
     const renewal = mode === 'newest' ? undefined : this.#renewalOf(bytes, cursor);
-    const hasTiedBase = renewal !== undefined && this.#purges?.isTied(bytes, cursor) === true;
+    const hasTiedBase =
+      renewal !== undefined && this.#purgesAndTies?.isTied(bytes, cursor) === true;
     if (renewal) cursor.restamp(renewal.versionLow, renewal.versionHigh, renewal.expiryMs);
     const { kind, expiryMs } = cursor;
     const isExpired = expiryMs !== 0 && expiryMs <= nowMs;
@@ -298,7 +300,7 @@ class Loader {
     const { mode } = this.#task;
     const { valueLength } = cursor;
     const isTiered = mode !== 'values' && valueLength >= TIER_MIN_VALUE_BYTES;
-    const isTied = offset === undefined || (isTiered && this.#purges?.isTied(bytes, cursor));
+    const isTied = offset === undefined || (isTiered && this.#purgesAndTies?.isTied(bytes, cursor));
     const block = isTied ? NO_LOCATION : { file: this.#file.number, offset };
     const location = isTiered ? block : undefined;
     const rank = this.#hasRanks ? this.#residents?.rankOf(bytes, cursor) : undefined;
@@ -325,7 +327,9 @@ class Loader {
   }
 
   #isPurged(scan: FileScan, cursor: RecordCursor): boolean {
-    return this.#purges?.isPurged(scan.bytes, cursor, this.#positionOf(scan, cursor)) ?? false;
+    return (
+      this.#purgesAndTies?.isPurged(scan.bytes, cursor, this.#positionOf(scan, cursor)) ?? false
+    );
   }
 
   #isCleared(database: number, high: number, low: number): boolean {

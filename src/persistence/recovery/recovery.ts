@@ -60,7 +60,7 @@ import { KeyFilter } from './keyFilter.js';
 import type { EditedStep, LoadMode, LoadTask, Scope } from './load.js';
 import { LoadProgress } from './loadProgress.js';
 import type { OpenedFile, OpenedLog } from './open.js';
-import { PurgeIndex } from './purgeIndex.js';
+import { PurgeAndTieIndex } from './purgeAndTieIndex.js';
 import { RenewalIndex } from './renewalIndex.js';
 import { ResidentSet, type Residents } from './residentSet.js';
 import { findCutoffMs, findRemovesCutoffMs, sumFooters, type Totals } from './totals.js';
@@ -229,7 +229,7 @@ interface Limits {
 
 /** Built by the first attempt and reused by later ones. Each is absent if it would be empty. */
 interface Indexes {
-  purges?: PurgeIndex;
+  purgesAndTies?: PurgeAndTieIndex;
   renewals?: RenewalIndex;
 }
 
@@ -294,12 +294,12 @@ class Attempt {
       arena.headerWord('H_RECENCY_QUANTUM')[0] = residents?.recencyQuantum ?? 0;
   }
 
-  /** The purges come first, because they apply to renewals. */
+  /** The purges and ties come first, because they apply to renewals. */
   async buildIndexes(): Promise<Indexes> {
-    const { purges, renewals } = this.#totals;
+    const { purgesAndTies, renewals } = this.#totals;
     const indexes = this.#indexes;
-    if (purges > 0) indexes.purges = PurgeIndex.create(purges);
-    await this.#load({ ...FULL_RANGE, mode: 'purges' });
+    if (purgesAndTies > 0) indexes.purgesAndTies = PurgeAndTieIndex.create(purgesAndTies);
+    await this.#load({ ...FULL_RANGE, mode: 'purgesAndTies' });
     for (let puts = RENEWED_PUTS.first; renewals > 0; puts *= RENEWED_PUTS.factor) {
       indexes.renewals = RenewalIndex.create(Math.min(puts, renewals));
       await this.#load({ ...FULL_RANGE, mode: 'renewals' });
@@ -586,8 +586,8 @@ class Attempt {
     const nowMs = isDurable ? this.store.removableUntilMs(this.#nowMs) : this.#nowMs;
     const shared = { folder, files, store, clearVersions, residents, progress: progress.buffer };
     const edited = step && this.#editedKeys && { keys: this.#editedKeys.buffer, step };
-    const { purges, renewals } = this.#indexes;
-    const indexes = { purges: purges?.buffer, renewals: renewals?.buffer };
+    const { purgesAndTies, renewals } = this.#indexes;
+    const indexes = { purgesAndTies: purgesAndTies?.buffer, renewals: renewals?.buffer };
     const filter = { ...range, ...indexes, edited, keys: keys?.buffer };
     try {
       const tasks = lanes.map((lane, thread) =>
@@ -616,7 +616,7 @@ class Attempt {
 /** Whether the file's footer shows that it may hold records for this pass. */
 function mayContain({ footer }: OpenedFile, range: PassFilter): boolean {
   const { sinceMs, beforeMs, mode, tombstones } = range;
-  if (mode === 'purges') return footer.purges + footer.ties > 0;
+  if (mode === 'purgesAndTies') return footer.purges + footer.ties > 0;
   if (mode === 'renewals') return footer.renewals > 0;
   if (tombstones && footer.removes > 0) return true;
   if (footer.writes === 0) return false;

@@ -48,8 +48,6 @@ const FRAME_BYTES = 128 * 1024;
 /** Replay fails if the core waits this long for memory. */
 const MEMORY_TIMEOUT_MS = 10_000;
 const PAUSE_MS = 1;
-/** The bytes of a value that its fingerprint covers (`assembly/memory/fingerprint.ts`). */
-const FINGERPRINT_PREFIX_BYTES = 128;
 /** Minimum tombstone lifetime. No sweep runs until recovery has finished. */
 const TOMBSTONE_MS = 600_000;
 const TOMBSTONE_FLAGS = FLAG_VERSION | FLAG_EXPIRY | FLAG_TOMBSTONE;
@@ -68,6 +66,8 @@ export interface ReplayerDeps {
   readonly lane: StoreLane;
   /** Must include the MERGE permission. */
   readonly permissions: number;
+  /** The core's `FINGERPRINT_PREFIX_BYTES`: the bytes of a value that a stub keeps the hash of. */
+  readonly fingerprintPrefixBytes: number;
   /** Unix ms, frozen for the duration of the replay. */
   readonly nowMs: number;
   /**
@@ -168,7 +168,7 @@ export class Replayer {
   /** Replays the cursor's current put as a stub, leaving the value on disk. */
   putStub(cursor: RecordCursor, location: BlockLocation, renewal?: Renewal): void {
     const value = cursor.value();
-    const prefix = value.subarray(0, FINGERPRINT_PREFIX_BYTES);
+    const prefix = value.subarray(0, this.#deps.fingerprintPrefixBytes);
     const bodyBytes = cursor.keyLength + 4 + 8 + prefix.length;
     this.#beginRequest(cursor, FLAG_NO_VALUE, cursor.expiryMs, bodyBytes, { location, renewal });
     this.#frame.data(cursor.key());

@@ -60,8 +60,8 @@ export function sumFooters(footers: readonly Footer[]) {
     removes: sumOf(footers, ({ removes }) => removes),
     edits: sumOf(footers, ({ edits, parts }) => Math.max(edits, parts)),
     renewals: sumOf(footers, ({ renewals }) => renewals),
-    /** The entries of the purge index. */
-    purges: sumOf(footers, ({ purges, ties }) => purges + ties),
+    /** The entries of the `PurgeAndTieIndex`. */
+    purgesAndTies: sumOf(footers, ({ purges, ties }) => purges + ties),
     maxVersion: footers.map(({ maxVersion }) => maxVersion).reduce(higherVersion, 0n),
     clearVersions: footers.map(({ clearVersions }) => clearVersions).reduce(mergeClears, NO_CLEARS),
     /** The histogram buckets of all files, sorted by end time, newest first. */

@@ -22,7 +22,7 @@ test('a small value skipped by the stub pass still shadows older values', () => 
     progress: LoadProgress.create(1).buffer,
     thread: 0,
     keys: undefined,
-    purges: undefined,
+    purgesAndTies: undefined,
     sinceMs: 0,
     beforeMs: Number.POSITIVE_INFINITY,
     clearVersions: NO_CLEARS,

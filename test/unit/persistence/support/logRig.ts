@@ -99,6 +99,7 @@ export function replay(folder: string, nowMs: number): Rig {
   const replayer = new Replayer({
     lane: rig.lane,
     permissions: rig.permissions,
+    fingerprintPrefixBytes: rig.store.constant('FINGERPRINT_PREFIX_BYTES'),
     nowMs,
     pause: () => undefined,
   });

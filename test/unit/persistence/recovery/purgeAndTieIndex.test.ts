@@ -1,7 +1,7 @@
 /** A key dropped by cleanup stays absent after recovery, unless it was received again. */
 import { expect, test } from 'vitest';
 import { encodeRecord, RecordCursor } from '../../../../src/persistence/format/record.js';
-import { PurgeIndex } from '../../../../src/persistence/recovery/purgeIndex.js';
+import { PurgeAndTieIndex } from '../../../../src/persistence/recovery/purgeAndTieIndex.js';
 import { MIB, type Rig } from '../../../support/rig.js';
 import { FLAG, OP, STATUS } from '../../../support/wire.js';
 import { LogRig } from '../support/logRig.js';
@@ -35,7 +35,7 @@ test('tells the tied versions of a hot key from its others, and purges none', ()
     cursor.next();
     return bytes;
   };
-  const index = PurgeIndex.create(ties);
+  const index = PurgeAndTieIndex.create(ties);
   for (let n = 0; n < ties; n++) index.addTie(recordAt(2 * n), cursor);
   const wrong = Array.from({ length: 2 * ties }, (_, n) => n).filter((n) => {
     const bytes = recordAt(n);

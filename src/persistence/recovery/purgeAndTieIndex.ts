@@ -1,12 +1,14 @@
 /**
- * Index of the purge records in a log. Cleanup writes one when it drops a key that this node no
- * longer owns. That is not a delete: the key may return later with the same version. So the version
- * alone cannot tell whether a record precedes the purge, and its position in the log is compared
- * too. Files are ordered, and compaction places its output after everything that existed when it
- * started. The version still matters, because concurrent writes to a key may be logged out of
- * order.
+ * Index of the purges and the ties in a log: the two cases in which a key and a version do not say
+ * whether a record is current.
  *
- * It also lists the versions that have two values in the log (`RecordCursor.isTie`). A location
+ * Cleanup writes a purge when it drops a key that this node no longer owns. That is not a delete:
+ * the key may return later with the same version. So the version alone cannot tell whether a record
+ * precedes the purge, and its position in the log is compared too. Files are ordered, and
+ * compaction places its output after everything that existed when it started. The version still
+ * matters, because concurrent writes to a key may be logged out of order.
+ *
+ * A tie is a version that has two values in the log (`RecordCursor.isTie`). A location
  * cannot tell those apart, so the disk tier must not use either. Their entries have the offset 0,
  * and so purge nothing. Their hash covers the version too, because a hot key can have very many.
  *
@@ -31,7 +33,7 @@ export interface LogPosition {
 }
 
 /** Each thread constructs its own view over the shared buffer. */
-export class PurgeIndex {
+export class PurgeAndTieIndex {
   readonly buffer: SharedArrayBuffer;
   readonly #words: Uint32Array<SharedArrayBuffer>;
 
@@ -41,14 +43,14 @@ export class PurgeIndex {
   }
 
   /** Allocates an empty index for `count` purges and ties. */
-  static create(count: number): PurgeIndex {
-    return new PurgeIndex(
+  static create(count: number): PurgeAndTieIndex {
+    return new PurgeAndTieIndex(
       new SharedArrayBuffer((Math.ceil(count * SLOTS_PER_ENTRY) + 1) * ENTRY_WORDS * 4),
     );
   }
 
   /** Adds the cursor's current record, which must be a purge. */
-  add(bytes: Uint8Array, cursor: RecordCursor, position: LogPosition): void {
+  addPurge(bytes: Uint8Array, cursor: RecordCursor, position: LogPosition): void {
     this.#insert(keyHash(bytes, cursor), bytes, cursor, position);
   }
 
