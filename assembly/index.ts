@@ -116,6 +116,13 @@ export {
 export { REPLY_BYTES, REPLY_BYTES_ENOUGH } from "./redis/reply";
 export { attachWorkspace } from "./redis/commandList";
 export { runForwarded } from "./redis/commandBatch";
+export {
+  LISTED_ROW, LISTED_REQUESTS_END, LISTED_KEYS, LISTED_SLOT, LISTED_REPLY_AT, LISTED_REPLY_END,
+  LISTED_HITS, LISTED_MISSES, LISTED_KEY_AT, LISTED_KEY_LENGTH, LISTED_FIRST_CALL, LISTED_CALLS,
+  LISTED_PEER_REPLY_BYTES, PACKED_CALLS_AT, PACKED_PEER_ENDS_AT, PACKED_KEY_PEERS_AT,
+  PACKED_REQUESTS_AT, PACKED_USES, PACKED_KEYS_IN_PARTS, PACKED_HEADER_BYTES, PACKED_CALL_LISTED_AT,
+  PACKED_CALL_PEER, PACKED_CALL_AT, PACKED_CALL_END, PACKED_CALL_BYTES,
+} from "./redis/forwardLayout";
 export { packForwarded } from "./redis/forwardList";
 export { skipArguments, serve, recover, recoverFrom } from "./redis/serve";
 export {

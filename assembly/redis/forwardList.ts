@@ -17,6 +17,7 @@ import {
   Queued, endCommand, extendBatch, hasRoomInBatch, queueCommand, runQueued, skipTo,
 } from "./commandBatch";
 import { database, hasMode, setWord, word, workspace } from "./context";
+import { Listed, Packed, PackedCall } from "./forwardLayout";
 import { hits, misses } from "./keyspace";
 import { isInScope, valueBytesLimit } from "./limits";
 import {
@@ -58,55 +59,6 @@ const OVERHEAD_BYTES: u32 = 64;
 /** Room for what the pipeline adds to a CALL. */
 const MARGIN_BYTES: u32 = 1024;
 const LOCAL: u32 = 0;
-
-/** An element of W_FORWARD_LIST. `src/redis/port/forwardedCommands.ts` reads it when packed. */
-@unmanaged
-class Listed {
-  row: u32;
-  /** The end of its requests in W_REQUESTS. Until they are packed, their ids are peer numbers. */
-  requestsEnd: u32;
-  /** The number of keys of a split command, which have a byte each in W_KEY_PEERS; or else 0. */
-  keys: u32;
-  /** The routing slot of a whole command. */
-  slot: u32;
-  /** The place of its reply in the outbox, which has the reply to the local part there. */
-  replyAt: u32;
-  replyEnd: u32;
-  hits: u32;
-  misses: u32;
-  /** Its first key in the input. */
-  keyAt: u32;
-  keyLength: u32;
-  /** Once it is packed: the offset of its first `PackedCall`, and their number. */
-  firstCall: u32;
-  calls: u32;
-}
-
-/**
- * The start of the result of `packForwarded`, to which all its offsets refer. Then follow:
- *
- *   the `Listed` commands | their `PackedCall`s | for each peer number, the end of its requests u32
- *   | W_KEY_PEERS | the requests, sorted by peer
- */
-@unmanaged
-class Packed {
-  callsAt: u32;
-  peerEndsAt: u32;
-  keyPeersAt: u32;
-  requestsAt: u32;
-  /** The `USE_…` bits of all calls, and the keys of those that are parts. */
-  uses: u32;
-  keysInParts: u32;
-}
-
-@unmanaged
-class PackedCall {
-  listedAt: u32;
-  peer: u32;
-  /** Its request. */
-  at: u32;
-  end: u32;
-}
 
 /** A listed command in the batch. Its first two fields are those of `Queued`. */
 @unmanaged

@@ -32,40 +32,39 @@ import { largeWriters, SEQUENCE_MASK } from './replyQueue.js';
 import { type Forwarded, ID_STEP } from './respSession.js';
 import { JOINS, partialErrorText, REPLY_TOO_LARGE, runSplit } from './splitBatch.js';
 
-/** The fields of the core's `Packed`. */
-const CALLS_AT = 0;
-const PEER_ENDS_AT = 4;
-const KEY_PEERS_AT = 8;
-export const PACKED_REQUESTS_AT = 12;
-const USES = 16;
-const KEYS_IN_PARTS = 20;
-const FIRST_LISTED = 24;
+/** The offsets in the core's `Packed`, which `assembly/redis/forwardLayout.ts` describes. */
+const CALLS_AT = constant('PACKED_CALLS_AT');
+const PEER_ENDS_AT = constant('PACKED_PEER_ENDS_AT');
+const KEY_PEERS_AT = constant('PACKED_KEY_PEERS_AT');
+const REQUESTS_AT = constant('PACKED_REQUESTS_AT');
+const USES = constant('PACKED_USES');
+const KEYS_IN_PARTS = constant('PACKED_KEYS_IN_PARTS');
+const FIRST_LISTED = constant('PACKED_HEADER_BYTES');
 
-/** Those of `Listed`. */
-const ROW = 0;
-const REQUESTS_END = 4;
-const KEYS = 8;
-const SLOT = 12;
-const LOCAL_AT = 16;
-const LOCAL_END = 20;
-const HITS = 24;
-const MISSES = 28;
-const KEY_AT = 32;
-const KEY_LENGTH = 36;
-const FIRST_CALL = 40;
+/** The offsets in a `Listed`. */
+const ROW = constant('LISTED_ROW');
+const REQUESTS_END = constant('LISTED_REQUESTS_END');
+const KEYS = constant('LISTED_KEYS');
+const SLOT = constant('LISTED_SLOT');
+const REPLY_AT = constant('LISTED_REPLY_AT');
+const REPLY_END = constant('LISTED_REPLY_END');
+const HITS = constant('LISTED_HITS');
+const MISSES = constant('LISTED_MISSES');
+const KEY_AT = constant('LISTED_KEY_AT');
+const KEY_LENGTH = constant('LISTED_KEY_LENGTH');
+const FIRST_CALL = constant('LISTED_FIRST_CALL');
 /** Counts down with the responses, and is `WRITTEN` once the reply queue has the reply. */
-const UNANSWERED = 44;
+const CALLS = constant('LISTED_CALLS');
+const PEER_REPLY_BYTES = constant('LISTED_PEER_REPLY_BYTES');
 const LISTED_BYTES = constant('LISTED_BYTES');
 const WRITTEN = -1;
-/** Replaces `KEY_LENGTH` after the start: the size of the replies to its parts. */
-const REPLY_BYTES = KEY_LENGTH;
 
-/** Those of `PackedCall`. The range of its request is replaced by that of its reply. */
-const LISTED_AT = 0;
-const PEER = 4;
-const AT = 8;
-const END = 12;
-const CALL_BYTES = 16;
+/** The offsets in a `PackedCall`. The range of its request is replaced by that of its reply. */
+const LISTED_AT = constant('PACKED_CALL_LISTED_AT');
+const PEER = constant('PACKED_CALL_PEER');
+const AT = constant('PACKED_CALL_AT');
+const END = constant('PACKED_CALL_END');
+const CALL_BYTES = constant('PACKED_CALL_BYTES');
 
 /** The peer number of a key that is here, and of a command whose peer the core has not numbered. */
 const NO_PEER = 0;
@@ -164,7 +163,7 @@ export class ForwardedCommands implements Forwarded {
   take(workspace: Workspace): boolean {
     const { session, replies } = this.#client;
     const data = this.#data;
-    const localAt = this.#word(FIRST_LISTED + LOCAL_AT);
+    const localAt = this.#word(FIRST_LISTED + REPLY_AT);
     this.#localOffset = data.at - localAt;
     appendReply(data, workspace.outbox, workspace.outboxView, this.#servedBytes, localAt);
     this.#listEnd = this.#word(CALLS_AT);
@@ -198,7 +197,7 @@ export class ForwardedCommands implements Forwarded {
     }
     const sequence = replies.reserve();
     if (isFirst) this.#firstSequence = sequence;
-    this.#setWord(listed + REPLY_BYTES, 0);
+    this.#setWord(listed + PEER_REPLY_BYTES, 0);
   }
 
   /** Only while its first call has no response. */
@@ -209,14 +208,14 @@ export class ForwardedCommands implements Forwarded {
 
   isWriting(slot: number): boolean {
     for (let listed = this.#next; listed < this.#listEnd; listed += LISTED_BYTES) {
-      const isInFlight = this.#word(listed + KEYS) === 0 && this.#word(listed + UNANSWERED) > 0;
+      const isInFlight = this.#word(listed + KEYS) === 0 && this.#word(listed + CALLS) > 0;
       if (isInFlight && this.#word(listed + SLOT) === slot && this.#isWrite(listed)) return true;
     }
     return false;
   }
 
   #hasLocalPart(listed: number): boolean {
-    return this.#word(listed + LOCAL_END) > this.#word(listed + LOCAL_AT);
+    return this.#word(listed + REPLY_END) > this.#word(listed + REPLY_AT);
   }
 
   #hold(bytes: number): void {
@@ -232,7 +231,7 @@ export class ForwardedCommands implements Forwarded {
     const routes = this.#routes;
     const endsAt = this.#word(PEER_ENDS_AT);
     const end = view.getInt32(this.#word(KEY_PEERS_AT) - 4, true);
-    for (let peer = 0, at = this.#word(PACKED_REQUESTS_AT); at < end && session.isOpen; peer++) {
+    for (let peer = 0, at = this.#word(REQUESTS_AT); at < end && session.isOpen; peer++) {
       const start = at;
       at = view.getInt32(endsAt + 4 * peer, true);
       if (at === start) continue;
@@ -271,7 +270,7 @@ export class ForwardedCommands implements Forwarded {
     if (this.#word(listed + KEYS) > 0) this.#onPartResponse(listed, call, response);
     else if (isOk && listed !== this.#next && response.size <= MAX_KEPT_BYTES) {
       this.#keepResponse(listed, call, response, this.#data);
-      this.#setWord(listed + UNANSWERED, 0);
+      this.#setWord(listed + CALLS, 0);
     } else {
       const writer = this.#beginReply(listed, response.size);
       if (isOk) copyRange(response.view, response.bodyAt, response.bodyEnd, writer);
@@ -306,22 +305,22 @@ export class ForwardedCommands implements Forwarded {
   /** The end of the replies that `serve` has written before the next listed command. */
   #servedEnd(listed: number): number {
     const next = listed + LISTED_BYTES;
-    return next < this.#listEnd ? this.#word(next + LOCAL_AT) : this.#servedBytes;
+    return next < this.#listEnd ? this.#word(next + REPLY_AT) : this.#servedBytes;
   }
 
   /** The peers' replies to the command have at most `peerBytes`. */
   #beginReply(listed: number, peerBytes: number): ReplyWriter {
-    const localBytes = this.#servedEnd(listed) - this.#word(listed + LOCAL_AT);
+    const localBytes = this.#servedEnd(listed) - this.#word(listed + REPLY_AT);
     return this.#client.replies.begin(this.#sequenceOf(listed), peerBytes + localBytes);
   }
 
   /** Follows the command's reply with those of the commands that `serve` has run after it. */
   #commit(listed: number, writer: ReplyWriter, hits: number, misses: number): void {
-    const at = this.#word(listed + LOCAL_END);
+    const at = this.#word(listed + REPLY_END);
     const end = this.#servedEnd(listed);
     if (end > at)
       copyRange(this.#data.view, this.#localOffset + at, this.#localOffset + end, writer);
-    this.#setWord(listed + UNANSWERED, WRITTEN);
+    this.#setWord(listed + CALLS, WRITTEN);
     this.#client.replies.commit(this.#sequenceOf(listed), writer, hits, misses);
   }
 
@@ -329,10 +328,13 @@ export class ForwardedCommands implements Forwarded {
   #advance(): void {
     for (; this.#next < this.#listEnd; this.#next += LISTED_BYTES) {
       const listed = this.#next;
-      const unanswered = this.#word(listed + UNANSWERED);
+      const unanswered = this.#word(listed + CALLS);
       if (unanswered > 0) return;
       if (unanswered === WRITTEN) continue;
-      const writer = this.#beginReply(listed, this.#word(listed + REPLY_BYTES) + MAX_KEPT_BYTES);
+      const writer = this.#beginReply(
+        listed,
+        this.#word(listed + PEER_REPLY_BYTES) + MAX_KEPT_BYTES,
+      );
       const call = this.#word(listed + FIRST_CALL);
       if (this.#word(listed + KEYS) > 0) this.#join(listed, writer);
       else copyRange(this.#data.view, this.#word(call + AT), this.#word(call + END), writer);
@@ -367,10 +369,10 @@ export class ForwardedCommands implements Forwarded {
   }
 
   #hasRoom(listed: number, bytes: number): boolean {
-    const localBytes = this.#word(listed + LOCAL_END) - this.#word(listed + LOCAL_AT);
+    const localBytes = this.#word(listed + REPLY_END) - this.#word(listed + REPLY_AT);
     const maxBytes = maxUnreadBytes(this.#client.host.thread.limits);
-    const hasRoom = localBytes + this.#word(listed + REPLY_BYTES) + bytes <= maxBytes;
-    if (hasRoom) this.#add(listed + REPLY_BYTES, bytes);
+    const hasRoom = localBytes + this.#word(listed + PEER_REPLY_BYTES) + bytes <= maxBytes;
+    if (hasRoom) this.#add(listed + PEER_REPLY_BYTES, bytes);
     else this.#fail(listed, REPLY_TOO_LARGE, false);
     return hasRoom;
   }
@@ -403,7 +405,7 @@ export class ForwardedCommands implements Forwarded {
   }
 
   #settlePart(listed: number): void {
-    this.#add(listed + UNANSWERED, -1);
+    this.#add(listed + CALLS, -1);
     if (listed === this.#next) this.#advance();
   }
 
@@ -449,7 +451,7 @@ export class ForwardedCommands implements Forwarded {
     const firstCall = this.#word(listed + FIRST_CALL);
     const callsEnd = this.#word(next < this.#listEnd ? next + FIRST_CALL : PEER_ENDS_AT);
     const hasLocalPart = this.#hasLocalPart(listed);
-    const localAt = this.#localOffset + this.#word(listed + LOCAL_AT);
+    const localAt = this.#localOffset + this.#word(listed + REPLY_AT);
     const keys = this.#word(listed + KEYS);
     const keyPeersAt = this.#keyPeersAt;
     const failure = this.#failures?.get(listed);

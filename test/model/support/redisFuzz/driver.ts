@@ -6,7 +6,6 @@ import { FrameWriter } from '../../../../src/protocol/frameWriter.js';
 import { Engine, type TransactionHost } from '../../../../src/redis/engine/engine.js';
 import { constant } from '../../../../src/redis/engine/tableCore.js';
 import { MODE, OUTCOME, W } from '../../../../src/redis/engine/workspace.js';
-import { PACKED_REQUESTS_AT } from '../../../../src/redis/port/forwardedCommands.js';
 import type { CallLimits } from '../../../../src/security/callLimits.js';
 import { ExclusiveSection } from '../../../../src/store/exclusiveSection.js';
 import { copyShared } from '../../../../src/store/sharedMemoryCopy.js';
@@ -147,7 +146,7 @@ export class Driver {
     const workspace = this.engine.current;
     if (workspace.word(W.FORWARDED) === 0) return new Uint8Array(0);
     const end = workspace.core.packForwarded(0, 1);
-    return workspace.packed.slice(workspace.word(W.PACKED + PACKED_REQUESTS_AT), end);
+    return workspace.packed.slice(workspace.word(W.PACKED + constant('PACKED_REQUESTS_AT')), end);
   }
 
   /** `input` starts with a command that is incomplete, and has `count` arguments from `at` on. */
