@@ -4,7 +4,7 @@
  * misses a clear. The seed selects the policy and the replication strategy.
  *
  * - After each event, and with no key refilled, the hit ratio is close to the steady one.
- *   Unequal nodes with one of the `UNRANKED_POLICIES` may refill keys first.
+ *   Unequal nodes under LRU are the exception: see `#expectHits`.
  * - No read returns a wrong, deleted or cleared value.
  */
 import { seededRandom } from '../../src/base/random.js';
@@ -29,11 +29,6 @@ import { World } from './world.js';
 const STRATEGIES = ['chain', 'multi-master', 'primary-replica'];
 /** FIFO knows of no reads, so it cannot tell a restarted node which keys to prefer. */
 const READ_AWARE_POLICIES = POLICIES.filter((policy) => policy !== 'fifo');
-/**
- * Their read notices do not rank the keys in use, so a node that refills from a larger one keeps an
- * arbitrary part of those, and has to learn from reads which are hot.
- */
-const UNRANKED_POLICIES: readonly Policy[] = ['lru'];
 const VALUE_BYTES = 500;
 const WARM_READS = 20_000;
 const REWARM_READS = 5000;
@@ -168,8 +163,15 @@ class FullScenario {
     // An event may move the reads from the largest node to the smallest.
     const sizes = [...this.#world.hosts.values()].map(({ profile }) => profile.memoryFactor);
     const shrinkFactor = Math.max(...sizes) / Math.min(...sizes);
-    if (shrinkFactor > 1 && UNRANKED_POLICIES.includes(this.#policy)) this.#warm(REWARM_READS);
-    this.#load.expectHits(event, this.#measure(), shrinkFactor);
+    if (shrinkFactor === 1 || this.#policy !== 'lru') {
+      this.#load.expectHits(event, this.#measure(), shrinkFactor);
+      return;
+    }
+    // The read notices of LRU do not rank the keys in use. So a node that refills from a larger one
+    // keeps an arbitrary part of them, and has to learn from reads which are hot.
+    this.#load.expectHitsOfPart(event, this.#measure(), shrinkFactor);
+    this.#warm(REWARM_READS);
+    this.#load.expectHits(`reads after ${event}`, this.#measure(), shrinkFactor);
   }
 
   /** Kills a node, deletes keys that it holds, runs `meanwhile`, and starts the node again. */

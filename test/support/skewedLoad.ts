@@ -122,8 +122,17 @@ export class SkewedLoad {
   expectHits(event: string, hits: number, shrinkFactor = 1): void {
     const lostPoints = MAX_LOST_POINTS + POINTS_PER_DOUBLING * Math.log2(shrinkFactor);
     const [steady] = this.hits.values();
-    const { min, max } =
-      steady === undefined ? STEADY_HITS : { min: steady - lostPoints, max: 100 };
+    const range = steady === undefined ? STEADY_HITS : { min: steady - lostPoints, max: 100 };
+    this.#expectRange(event, hits, range);
+  }
+
+  /** Like `expectHits`, for a node that has kept arbitrary keys instead of the hottest. */
+  expectHitsOfPart(event: string, hits: number, shrinkFactor: number): void {
+    const [steady = 0] = this.hits.values();
+    this.#expectRange(event, hits, { min: steady / shrinkFactor - MAX_LOST_POINTS, max: 100 });
+  }
+
+  #expectRange(event: string, hits: number, { min, max }: typeof STEADY_HITS): void {
     this.hits.set(event, hits);
     if (hits < min || hits > max)
       this.#report(`${event}: ${hits.toFixed(1)} % of reads hit, not ${min.toFixed(1)} to ${max}`);
