@@ -138,7 +138,10 @@ it.each([
     expect(steady).toBeGreaterThan(60);
     expect(lowest).toBeGreaterThan(steady - 2);
     // FIFO knows of no reads, so it cannot tell a restarted node which keys to prefer.
-    if (policy !== 'fifo') expect(Math.min(...afterRestarts)).toBeGreaterThan(steady - 2);
+    if (policy === 'fifo') return;
+    // LRU does not rank the keys that it is refilled with, so it may evict a hot one once.
+    expect(Math.min(...afterRestarts)).toBeGreaterThan(steady - (policy === 'lru' ? 4 : 2));
+    expect(afterRestarts.at(-1)).toBeGreaterThan(steady - 2);
   },
 );
 
