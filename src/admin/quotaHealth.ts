@@ -1,10 +1,8 @@
 /** A node's report on its quotas for the cluster status. Each text follows the node's name. */
-import type { QuotaUsage } from '../base/databases.js';
+import { QUOTA_WARNING_RATIO, type QuotaUsage } from '../base/databases.js';
 import { formatSize } from '../base/sizes.js';
 import type { DatabaseStats } from '../store/stats.js';
 
-/** As in the alert OrlopQuotaAlmostFull. */
-const WARNING_RATIO = 0.8;
 const RECENT_MS = 60_000;
 
 export class QuotaHealth {
@@ -28,7 +26,7 @@ export class QuotaHealth {
     const quotaWarnings: string[] = [];
     for (const { database, bytes, usedRatio } of usage) {
       const refusal = this.#refusals.get(database);
-      const isAlmostFull = usedRatio > WARNING_RATIO;
+      const isAlmostFull = usedRatio > QUOTA_WARNING_RATIO;
       const percent = Math.floor(100 * usedRatio);
       const use = `uses ${percent} % of the quota of database ${database} (${formatSize(bytes)})`;
       if (refusal !== undefined && nowMs - refusal.atMs < RECENT_MS) {

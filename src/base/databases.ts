@@ -109,6 +109,9 @@ export interface Quota {
   readonly mode: QuotaMode;
 }
 
+/** Above this `usedRatio`, the status and the console warn, as does OrlopQuotaAlmostFull. */
+export const QUOTA_WARNING_RATIO = 0.8;
+
 export interface QuotaUsage extends Quota {
   /** A write that would raise it above 1 is refused. */
   readonly usedRatio: number;

@@ -24,7 +24,7 @@ import { NodeScripts } from '../admin/redis/scriptCache.js';
 import type { SettingsAdmin } from '../admin/settingsAdmin.js';
 import type { StandaloneVersion } from '../admin/versionRaise.js';
 import { systemClock } from '../base/clock.js';
-import { databasesIn } from '../base/databases.js';
+import { databasesIn, maskOfModes } from '../base/databases.js';
 import { messageOf } from '../base/errors.js';
 import { systemRuntime } from '../base/runtime.js';
 import { shareRuns } from '../base/sharedRuns.js';
@@ -280,10 +280,16 @@ export class AdminService {
   }
 
   #databases(): ReturnType<DiagnosticsDeps['databases']> {
-    const { store, quotas, keyspaceShare } = takeSnapshot(this.#sources);
+    const { store, quotas, quotaUsage, keyspaceShare } = takeSnapshot(this.#sources);
     const databases = databaseSections(store, quotas);
-    const unsharded = databasesIn(this.#deps.thread.view.unsharded);
-    return { keyspace_share: keyspaceShare, unsharded, databases };
+    const { view } = this.#deps.thread;
+    return {
+      keyspace_share: keyspaceShare,
+      unsharded: databasesIn(view.unsharded),
+      durable: databasesIn(view.durable | maskOfModes(quotas, 'noeviction')),
+      quota_usage: quotaUsage.map(({ database, usedRatio }) => ({ database, ratio: usedRatio })),
+      databases,
+    };
   }
 
   #notePeak(snapshot: Snapshot): Snapshot {

@@ -98,7 +98,7 @@ function countOf(type: PackedForm, packed: Buffer): number | undefined {
   return packed.readUInt32LE(0) === (hasValues(type) ? 2 * count : count) ? count : undefined;
 }
 
-const jsonOf = (bytes: Buffer) =>
+export const jsonOf = (bytes: Buffer) =>
   isUtf8(bytes) ? bytes.toString() : { base64: bytes.toString('base64') };
 
 /** Leaves out the header and the groups of a stream. Throws `CorruptError`. */

@@ -15,11 +15,13 @@ const WRONG_TYPE = '-WRONGTYPE';
 
 /**
  * The element with a member, or up to `limit` elements from the rank `start` on.
- * Of a stream these are its entries, and with `all` also its header and its groups.
+ * Of a stream these are its entries, and with `all` also its header and its groups. With `last`,
+ * they are the last entries up to `end`, which is written as in XRANGE.
  */
 export type Query =
   | readonly [member: string]
-  | readonly [start: number, limit: number, all?: 'all'];
+  | readonly [start: number, limit: number, all?: 'all']
+  | readonly [end: string, limit: number, last: 'last'];
 
 export interface ElementsResult {
   readonly type: CollectionType;
@@ -35,13 +37,24 @@ export interface ElementsResult {
   readonly packed: Uint8Array;
 }
 
+/** Builds the call of a command that only reads `key`, which is the stored key. */
+export function readCallRequest(
+  command: string,
+  key: Uint8Array,
+  operands: readonly (string | number | Uint8Array)[],
+): Request {
+  const name = nameOf(key);
+  const words = [command, name, ...operands].map((word) =>
+    typeof word === 'object' ? word : textBytes(String(word)),
+  );
+  const value = encodeCall({ version: 2, commands: [words], watched: [] });
+  return { id: 0, opcode: OP_READ_CALL, database: databaseOf(key), key: name, value };
+}
+
 /** Builds the read of a part of a collection. `key` is the stored key; only INSPECT counts. */
 export function elementsRequest(key: Uint8Array, flags: number, query: Query): Request {
-  const name = nameOf(key);
-  const command = textBytes(flags & FLAG_INSPECT ? 'orlop.inspect' : 'orlop.elements');
-  const commands = [[command, name, ...query.map((word) => textBytes(String(word)))]];
-  const value = encodeCall({ version: 2, commands, watched: [] });
-  return { id: 0, opcode: OP_READ_CALL, database: databaseOf(key), key: name, value };
+  const command = flags & FLAG_INSPECT ? 'orlop.inspect' : 'orlop.elements';
+  return readCallRequest(command, key, query.map(String));
 }
 
 /** Reads the response to `elementsRequest`. Undefined if the key is absent, or after an error. */

@@ -145,6 +145,8 @@ const ROUTE_NEEDS: Readonly<Record<string, string>> = {
   'GET /v1/meta/{key}': 'read',
   'GET /v1/collections/{key}': 'read',
   'POST /v1/collections/{key}': 'write',
+  'GET /v1/streams/groups/{key}': 'read',
+  'GET /v1/streams/pending/{key}': 'read',
   'GET /v1/keys': 'read',
   'GET /v1/prefixes': 'read',
   'POST /v1/counters/{key}': 'read write',
@@ -324,13 +326,15 @@ describe.each(Object.keys(GRANTED))('the role %s', (role) => {
     const allowed = [200, 204, 400, 404, ...(path.includes('siblings') ? [409] : [])];
     const query = method === 'DELETE' ? '?context=' : '';
     const isStrong = path.startsWith('/v1/strong/');
+    const group = path.includes('pending') ? '?group=g' : '';
+    const stream = path.includes('streams') ? `-stream${group}` : '';
     for (const server of servers) {
       for (const [n, key] of isKeyed ? KEYS.entries() : [[0, ''] as const]) {
         for (const level of isKeyed && !isStrong ? HTTP_LEVELS : ['one']) {
           const plainName = path.includes('collections') ? `${key}-set` : key;
           const name = path.includes('siblings') ? `${key}-http${query}` : plainName;
           const search = method === 'PATCH' ? '?ttl=never' : isScan ? `?prefix=${key}` : '';
-          const target = path.replace('{key}', name).replace('{id}', 'absent') + search;
+          const target = path.replace('{key}', name + stream).replace('{id}', 'absent') + search;
           const json = jsonBodies(key)[path];
           // No other POST is valid, so an allowed one changes nothing.
           const text = json ? JSON.stringify(json) : '1';

@@ -10,6 +10,7 @@ import { startServer, type TestServer } from './support/server.js';
 const MIB = 1024 * 1024;
 const BATCH = 10_000;
 const ELEMENTS = 100_000;
+const ENTRIES = 1_000_000;
 /** A million keys in all. */
 const FAMILIES: readonly (readonly [count: number, keyOf: (n: number) => string])[] = [
   [600_000, (n) => `user:${n}`],
@@ -221,12 +222,59 @@ it('creates a stream, and adds and removes entries', async () => {
   await tab.see('event created');
   await tab.act('Add', { Field: 'event', Value: 'added' });
   await tab.see('event added');
-  await tab.photograph('keys-stream');
   await actOnElement(0, 'Remove');
   await tab.button('Remove the element').nth(1).waitFor({ state: 'detached' });
   await actOnElement(0, 'Remove');
   await tab.see('No such element');
   expect(await client.call('XLEN', 'new:stream')).toBe(0);
+  await tab.act('Delete');
+});
+
+it('opens a stream of a million entries at its newest, and pages while it grows', async () => {
+  const add =
+    "for n = ARGV[1] + 1, ARGV[1] + ARGV[2] do redis.call('XADD', KEYS[1], n, 'n', n) end";
+  for (let from = 0; from < ENTRIES; from += BATCH)
+    await client.call('EVAL', add, 1, 'orders', from, BATCH);
+  await tab.openKey('orders');
+  await expectCells(['1000000-0', 'n 1000000', '999999-0']);
+  await tab.see('25 of 1,000,000, newest first');
+  await tab.photograph('keys-stream');
+  await client.call('EVAL', add, 1, 'orders', ENTRIES, 100);
+  await tab.button('Next').click();
+  await expectCells(['999975-0']);
+  await tab.button('Previous').click();
+  await expectCells(['1000100-0']);
+  await find('7');
+  await expectCells(['7-0', 'n 7']);
+  await choose('Groups');
+  await tab.see('No consumer groups');
+});
+
+it('shows the lag and the pending entries of 10,000 groups, without a hit', async () => {
+  const create = "for n = 1, 9999 do redis.call('XGROUP', 'CREATE', KEYS[1], 'g' .. n, n) end";
+  await client.call('EVAL', create, 1, 'orders');
+  await client.call('XGROUP', 'CREATE', 'orders', 'billing', 0);
+  for (let n = 0; n < ELEMENTS / BATCH; n++) {
+    const reader = ['GROUP', 'billing', `worker-${n}`, 'COUNT', BATCH];
+    await client.call('XREADGROUP', ...reader, 'STREAMS', 'orders', '>');
+  }
+  await client.call('XCLAIM', 'orders', 'billing', '<img>', 0, 26, 'IDLE', 9_000_000);
+  const before = await reads();
+  await tab.button('Reload the key').click();
+  await expectCells(['billingdelivered up to 100000-0', '11', '100,000', '900,100']);
+  await tab.see('1–25 of 10,000');
+  await tab.inspect('keys-groups');
+  await tab.button('List the pending entries: 100,000').click();
+  await expectCells(['1-0', 'worker-0']);
+  await tab.button('Next').click();
+  await expectCells(['26-0', '<img>']);
+  await tab.see(/^26-0<img>2h \d+m2$/, selected());
+  await tab.see('26–50 of 100,000');
+  await tab.photograph('keys-pending');
+  await tab.button('All groups').click();
+  await tab.button('Next').click();
+  await tab.see('26–50 of 10,000');
+  expect(await reads()).toEqual(before);
   await tab.act('Delete');
 });
 

@@ -280,8 +280,51 @@ it('shows the overview', async () => {
   const row = tab.region('Databases').getByRole('row', { name: /^Database 3/ });
   for (const text of [/^1$/, /^2[\d.]* MiB$/, /^2\d% of 4 MiB on node-\d \(noeviction\)$/])
     await tab.see(text, row);
+  await tab.see('durable', row);
+  expect(await row.textContent()).not.toContain('full');
+  const barColor = (): Promise<string> =>
+    row.locator('progress').evaluate((bar) => getComputedStyle(bar).getPropertyValue('--bar'));
+  const usualColor = await barColor();
+  put.body = 'x'.repeat(3.5 * MIB);
+  await expect.poll(async () => (await store()).status, WAIT).toBeLessThan(300);
+  await tab.see('nearly full', row);
+  expect(await barColor()).not.toBe(usualColor);
+  const cache = tab.region('Databases').getByRole('row', { name: /^Database 0/ });
+  expect(await cache.textContent()).not.toContain('durable');
   await tab.inspect('overview');
   await request(first(), keyOf('ada'), '/v1/keys/report?database=3', { method: 'DELETE' });
+});
+
+it('shows a reader a durable stream, through a node that does not own it', async () => {
+  const urls = cluster.servers.map(({ url }) => url);
+  const queue = connect(urls, {
+    token: keyOf('ada'),
+    database: 3,
+    level: 'all',
+    timeoutMs: 30_000,
+  });
+  onTestFinished(() => queue.close());
+  for (const id of [1, 2, 3]) await queue.call('XADD', 'jobs', id, 'task', `mail ${id}`);
+  const group = Uint8Array.of(0xff);
+  await queue.call('XGROUP', 'CREATE', 'jobs', group, 0);
+  await queue.call('XREADGROUP', 'GROUP', group, 'worker', 'COUNT', 1, 'STREAMS', 'jobs', '>');
+  const { owners } = JSON.parse(await admin('/v1/meta/jobs?database=3'));
+  const other = cluster.at([1, 2, 3].findIndex((n) => !owners.includes(`node-${n}`)));
+  const reader = await logInWithKey(other, 'reader');
+  onTestFinished(() => reader.page.close());
+  await reader.page.getByLabel('Database', { exact: true }).selectOption('3');
+  await reader.see('1 key');
+  await reader.openKey('jobs');
+  const selected = reader.region('Selected key');
+  await reader.see('3, durable', selected);
+  await reader.see('mail 3', selected.getByRole('row').nth(1));
+  await reader.page.getByRole('radio', { name: 'Groups' }).check();
+  const cells = () => selected.getByRole('cell').allTextContents();
+  await expect.poll(cells, WAIT).toEqual(['hex ffdelivered up to 1-0', '1', '1', '2']);
+  await reader.button('List the pending entries: 1').click();
+  await expect.poll(cells, WAIT).toEqual(['1-0', 'worker', expect.any(String), '1']);
+  await reader.photograph('reader-stream');
+  await queue.call('DEL', 'jobs');
 });
 
 it('shows the API reference', async () => {

@@ -458,10 +458,15 @@ it('every route responds as the document says', async () => {
   });
   const resp = { headers: { 'content-type': RESP_MEDIA_TYPE } };
   expect((await api('POST /v1/commands', Buffer.from('PING\n'), resp)).text).toBe('+PONG\r\n');
+  const consume =
+    'XADD stream 1 f v\nXGROUP CREATE stream g 0\nXREADGROUP GROUP g c STREAMS stream >\n';
+  expect((await api('POST /v1/commands', Buffer.from(consume), resp)).text).toContain('1-0');
   const gets = HTTP_ROUTES.filter(({ method }) => method === 'GET').map(({ path }) =>
     path
       .replace('{file}', 'index.html')
       .replace('meta/{key}', 'meta/keys')
+      .replace('groups/{key}', 'groups/stream')
+      .replace('pending/{key}', 'pending/stream?group=g')
       .replace(/v1\/(.*)\/\{key\}/, 'v1/$1/$1'),
   );
   for (const path of gets) await succeed(`GET ${path}`);

@@ -8,7 +8,7 @@ import {
 import { nowMs } from "../../memory/version";
 import { elementCount, openValue } from "../../collection/collection";
 import { SECTION_HEADER } from "../../collection/streamLayout";
-import { SYNTAX_ERROR, atMost, integerAtLeast } from "../arguments";
+import { SYNTAX_ERROR, atMost, integerAtLeast, isWord } from "../arguments";
 import { charge, temporary } from "../context";
 import {
   addElement, beginPacked, beginReading, chargeElements, expiredCount, find, findArgument,
@@ -21,8 +21,8 @@ import {
 } from "../keyspace";
 import { argumentAt, argumentCount, argumentLength } from "../parser";
 import { fail, replyArray, replyInteger, replyNull, replyNumberAsBulk, replyOk } from "../reply";
-import { entriesRank, entryMember, memberBuffer, openStream } from "../stream";
-import { idArgument } from "../streamIds";
+import { entriesRank, entryMember, memberBuffer, openStream, rankAfterEntry } from "../stream";
+import { endArgument, idArgument } from "../streamIds";
 import { ADDS, AS_GET, IS_BLIND, IS_INTERNAL, ONE_KEY, READS, beginGroup, command } from "../table";
 import { CORRUPT } from "../transaction";
 
@@ -108,7 +108,8 @@ function hasVersion(): void {
  * in ms or 0, the count, the packed length, and the selected elements as a packed value.
  *
  * Of a stream it has only the entries, whose members are given as ids, unless a further argument
- * asks for all that is stored.
+ * ALL asks for all that is stored. With LAST instead, the end of a range as in XRANGE takes the
+ * place of the first rank, and the last entries up to it are selected.
  */
 function describeElements(): void {
   if (argumentCount > 5) fail(SYNTAX_ERROR);
@@ -119,13 +120,16 @@ function describeElements(): void {
   if (!isCollection(kind)) fail(WRONG_TYPE);
   const isRange = argumentCount >= 4;
   if (!isRange && kind == TYPE_LIST) fail("ERR a list has no members to find; use offset");
-  const hasEntries = kind == TYPE_STREAM && argumentCount < 5 && openStream(1, AGAIN);
+  const isLast = argumentCount == 5 && isWord(4, "LAST");
+  const hasEntries = (isLast || (kind == TYPE_STREAM && argumentCount < 5)) && openStream(1, AGAIN);
   const count = hasEntries ? elementCount() - entriesRank : openElements(1, kind, AGAIN);
   const first = hasEntries ? entriesRank : expiredCount;
-  const from = isRange ? atMost(integerAtLeast(2, 0), count) : 0;
+  const end = isLast ? rankAfterEntry(endArgument(2)) - first : count;
+  const limit = isRange ? atMost(integerAtLeast(3, 0), end) : 0;
+  const from = isLast ? end - limit : isRange ? atMost(integerAtLeast(2, 0), end) : 0;
   const member = isRange ? 0
     : hasEntries ? find(memberBuffer(), entryMember(idArgument(2))) : findArgument(2);
-  const selected = isRange ? atMost(integerAtLeast(3, 0), count - from) : u32(member != 0);
+  const selected = isRange ? min(limit, end - from) : u32(member != 0);
   chargeElements(selected);
   beginPacked();
   for (let n: u32 = 0; n < selected; n++) addElement(isRange ? readRank(first + from + n) : member);

@@ -1,15 +1,16 @@
-/** XINFO. */
+/** XINFO, and the internal commands with which the HTTP API pages through the same data. */
 import { elementCount } from "../../collection/collection";
 import { SECTION_CONSUMER, SECTION_GROUP, SECTION_PENDING } from "../../collection/streamLayout";
-import { atMost, integerArgument, isWord } from "../arguments";
+import { atMost, integerArgument, integerAtLeast, isWord } from "../arguments";
+import { charge } from "../context";
 import { READ } from "../keyspace";
 import { argumentCount } from "../parser";
 import {
-  appendNumber, appendText, fail, replyArray, replyInteger, replyMap, replyNull,
+  appendNumber, appendText, fail, replyArray, replyInteger, replyMap, replyNull, replyNumberAsBulk,
 } from "../reply";
 import {
   beginMember, entriesAdded, entriesRank, entryCount, firstEntryId, highestDeletedId, idAtRank,
-  lastId, openStream, rankAfter, replyEntries, replyEntry,
+  lastId, openStream, rankAfter, rankAfterEntry, replyEntries, replyEntry,
 } from "../stream";
 import {
   UNKNOWN, activeMs, consumerAtRank, deliveredId, deliveredMs, deliveries, entriesRead, failNoGroup,
@@ -17,7 +18,7 @@ import {
   ownedPrefix, rangeStart, replyConsumerName, replyGroupName, replyOwner, seenMs,
 } from "../streamGroups";
 import { Id, replyId } from "../streamIds";
-import { READS, SECOND_IS_KEY, command } from "../table";
+import { AS_GET, IS_INTERNAL, ONE_KEY, READS, SECOND_IS_KEY, command } from "../table";
 import { NO_SUCH_KEY } from "./keys";
 import { pendingAtRank } from "./streamConsumers";
 
@@ -181,6 +182,56 @@ function stream(): void {
   }
 }
 
+/**
+ * The arguments after the key are an offset and a limit. The reply has bulk strings: the number of
+ * groups, and for each of the page its name, consumers, pending entries, lag and last delivered id.
+ * It is null if the key is absent.
+ */
+function listGroups(): void {
+  if (!openStream(1, READ)) {
+    replyNull();
+    return;
+  }
+  const count = countGroups();
+  const from = atMost(integerAtLeast(2, 0), count);
+  const selected = atMost(integerAtLeast(3, 0), count - from);
+  charge(selected);
+  replyArray(1 + 5 * selected);
+  replyNumberAsBulk(count);
+  for (let rank = from; rank < from + selected; rank++) {
+    groupAtRank(rank);
+    replyGroupName();
+    replyNumberAsBulk(findRange(groupPrefix(SECTION_CONSUMER)));
+    replyNumberAsBulk(findRange(groupPrefix(SECTION_PENDING)));
+    // XINFO estimates the lag as Redis does, and cannot after an XDEL. Ranks give it exactly.
+    replyNumberAsBulk(elementCount() - rankAfterEntry(deliveredId));
+    replyId(deliveredId);
+  }
+}
+
+/**
+ * Like `listGroups`, for the pending entries of the group that follows the key. Each has its id,
+ * its consumer, the ms since its last delivery, and its deliveries.
+ */
+function listPending(): void {
+  if (!openStream(1, READ)) {
+    replyNull();
+    return;
+  }
+  if (!findGroup(2)) fail("NOGROUP the stream has no such consumer group");
+  const count = findRange(groupPrefix(SECTION_PENDING));
+  const from = atMost(integerAtLeast(3, 0), count);
+  const selected = atMost(integerAtLeast(4, 0), count - from);
+  replyArray(1 + 4 * selected);
+  replyNumberAsBulk(count);
+  for (let rank = rangeStart + from, end = rank + selected; rank < end; rank++) {
+    replyId(pendingAtRank(rank, false));
+    replyOwner();
+    replyNumberAsBulk(msSince(deliveredMs));
+    replyNumberAsBulk(deliveries);
+  }
+}
+
 export function addStreamInfoCommands(): void {
   command("xinfo|stream", -3, READS, SECOND_IS_KEY, stream,
     "Describes a stream, and with FULL its entries and groups.", "XINFO STREAM stream");
@@ -188,4 +239,8 @@ export function addStreamInfoCommands(): void {
     "XINFO GROUPS stream");
   command("xinfo|consumers", 4, READS, SECOND_IS_KEY, consumers,
     "Describes the consumers of a group.", "XINFO CONSUMERS stream g");
+  command("orlop.groups", 4, AS_GET | IS_INTERNAL, ONE_KEY, listGroups,
+    "Reads a page of the groups of a stream, which is no access to its key.", "");
+  command("orlop.pending", 5, AS_GET | IS_INTERNAL, ONE_KEY, listPending,
+    "Reads a page of the pending entries of a group, which is no access to its key.", "");
 }

@@ -61,6 +61,13 @@ export function useResource<T>(load: Loader<T>, intervalMs?: number): Resource<T
   return { data: current?.data, error: current?.error, reload };
 }
 
+/** Keeps the last page until the next one has arrived, so that the buttons keep their places. */
+export function useLastData<T>(resource: Resource<T>): Resource<T> {
+  const last = useRef(resource.data);
+  last.current = resource.data ?? last.current;
+  return { ...resource, data: last.current };
+}
+
 export function useJson<T>(path: string, intervalMs?: number): Resource<T> {
   const load = useCallback((signal: AbortSignal) => requestJson<T>(path, { signal }), [path]);
   return useResource(load, intervalMs);

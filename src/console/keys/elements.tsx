@@ -1,11 +1,11 @@
 /** The elements of a collection, a page at a time. */
-import { useCallback, useRef, useState } from 'react';
+import { useCallback, useState } from 'react';
 import type { CollectionType } from '../../protocol/collections.js';
-import { useResource } from '../api/resource.js';
+import { useLastData, useResource } from '../api/resource.js';
 import { formatCount, formatDateTime } from '../format.js';
 import { SearchForm } from '../ui/form.tsx';
 import { Loaded, Placeholder } from '../ui/states.tsx';
-import { type Column, Pager, Table } from '../ui/table.tsx';
+import { type Column, OffsetPager, Pager, Table } from '../ui/table.tsx';
 import {
   AddElement,
   Bytes,
@@ -95,32 +95,37 @@ function Rows({ page, onEmptied, ...collection }: ElementsProps & { page: Elemen
 }
 
 function ElementPager({ page, onMove }: { page: ElementPage; onMove: (at: Position) => void }) {
-  const { position, length, elements } = page;
-  if (!('offset' in position) || (position.offset === 0 && length <= PAGE_ELEMENTS)) return null;
-  const offset = Math.min(position.offset, length);
-  const end = offset + elements.length;
+  const { position, older, length, elements } = page;
+  if ('member' in position) return null;
+  if ('offset' in position) {
+    const rows = { offset: position.offset, shown: elements.length, pageRows: PAGE_ELEMENTS };
+    return <OffsetPager {...rows} length={length} onMove={(offset) => onMove({ offset })} />;
+  }
+  const { newer } = position;
+  if (newer === undefined && older === undefined) return null;
   return (
     <Pager
-      previous={offset > 0 && (() => onMove({ offset: Math.max(0, offset - PAGE_ELEMENTS) }))}
-      next={end < length && (() => onMove({ offset: end }))}
+      previous={newer !== undefined && (() => onMove(newer))}
+      next={older !== undefined && (() => onMove(older))}
     >
-      {end > offset ? `${formatCount(offset + 1)}–${formatCount(end)}` : 'None'} of{' '}
-      {formatCount(length)}
+      {elements.length} of {formatCount(length)}, newest first
     </Pager>
   );
 }
 
 export function Elements(props: ElementsProps) {
   const { type, item, onChanged } = props;
-  const [position, setPosition] = useState<Position>({ offset: 0 });
-  const resource = useResource(
-    useCallback((signal: AbortSignal) => readElements(item, position, signal), [item, position]),
+  const start = type === 'stream' ? { before: 'end' } : { offset: 0 };
+  const [position, setPosition] = useState<Position>(start);
+  const resource = useLastData(
+    useResource(
+      useCallback((signal: AbortSignal) => readElements(item, position, signal), [item, position]),
+    ),
   );
-  // The last page stays until the next one has arrived, so that the buttons keep their places.
-  const last = useRef(resource.data);
-  last.current = resource.data ?? last.current;
-  const find = (text: string): void =>
-    setPosition(type === 'list' || text === '' ? { offset: Number(text) } : { member: text });
+  const find = (text: string): void => {
+    if (text === '') setPosition(start);
+    else setPosition(type === 'list' ? { offset: Number(text) } : { member: text });
+  };
   return (
     <div className="stack elements">
       <div className="row">
@@ -134,7 +139,7 @@ export function Elements(props: ElementsProps) {
         />
         <AddElement type={type} item={item} onChanged={onChanged} />
       </div>
-      <Loaded resource={{ ...resource, data: last.current }}>
+      <Loaded resource={resource}>
         {(page) => (
           <>
             <Rows key={JSON.stringify(page.position)} {...props} page={page} />

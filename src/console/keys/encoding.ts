@@ -23,7 +23,7 @@ export function addressProblem({ key, key_base64, key_truncated }: JsonKey): str
 
 /** Throws if the key cannot be addressed, so that no request reaches another key. */
 export function keyUrl(
-  resource: 'keys' | 'meta' | 'siblings' | 'collections',
+  resource: 'keys' | 'meta' | 'siblings' | 'collections' | 'streams/groups' | 'streams/pending',
   key: string,
 ): string {
   const problem = addressProblem({ key });

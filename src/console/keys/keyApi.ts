@@ -4,8 +4,15 @@ import {
   COLLECTION_TYPES,
   type CollectionEdit,
   type CollectionType,
+  type JsonBytes,
 } from '../../protocol/collections.js';
-import type { CollectionPage, JsonKey, KeyMeta } from '../../protocol/http/diagnostics.js';
+import type {
+  CollectionPage,
+  GroupPage,
+  JsonKey,
+  KeyMeta,
+  PendingPage,
+} from '../../protocol/http/diagnostics.js';
 import { ApiError, postOptions, type RequestOptions, request, requestJson } from '../api/http.js';
 import { indentJson, keyUrl, parseHex, readableText } from './encoding.js';
 
@@ -78,10 +85,19 @@ function readOptions(session: string | undefined, signal: AbortSignal): RequestO
 }
 
 /** Where a page of elements starts, or the one field or member to find. */
-export type Position = { readonly offset: number } | { readonly member: string };
+export type Position = { readonly offset: number } | { readonly member: string } | StreamPosition;
+
+/** A stream is paged by id, because new entries and trimming would shift the offsets. */
+export interface StreamPosition {
+  readonly before: string;
+  /** The page from which the user has come. */
+  readonly newer?: StreamPosition;
+}
 
 export interface ElementPage extends CollectionPage {
   readonly position: Position;
+  /** The next page of a stream, if there is one. */
+  readonly older?: StreamPosition | undefined;
   readonly version: string;
 }
 
@@ -90,10 +106,35 @@ export async function readElements(
   position: Position,
   signal: AbortSignal,
 ): Promise<ElementPage> {
-  const url = urlOf('collections', item, { ...position, ...INSPECT, limit: PAGE_ELEMENTS });
+  // One more entry of a stream tells whether an older page follows.
+  const range =
+    'before' in position
+      ? { before: position.before, limit: PAGE_ELEMENTS + 1 }
+      : { ...position, limit: PAGE_ELEMENTS };
+  const url = urlOf('collections', item, { ...range, ...INSPECT });
   const response = await request(url, readOptions(item.session, signal));
-  const page = (await response.json()) as CollectionPage;
-  return { ...page, position, version: versionOf(response, item) };
+  const stored = (await response.json()) as CollectionPage;
+  const page = { ...stored, position, version: versionOf(response, item) };
+  if (!('before' in position)) return page;
+  const elements = stored.elements.slice(-PAGE_ELEMENTS).reverse();
+  const older = { before: String(elements.at(-1)?.value), newer: position };
+  return { ...page, elements, ...(stored.elements.length > PAGE_ELEMENTS && { older }) };
+}
+
+export function readGroups(item: Item, offset: number, signal: AbortSignal): Promise<GroupPage> {
+  const url = urlOf('streams/groups', item, { offset, limit: PAGE_ELEMENTS });
+  return requestJson(url, readOptions(item.session, signal));
+}
+
+export function readPending(
+  item: Item,
+  group: JsonBytes,
+  offset: number,
+  signal: AbortSignal,
+): Promise<PendingPage> {
+  const name = typeof group === 'string' ? { group } : { group_base64: group.base64 };
+  const url = urlOf('streams/pending', item, { ...name, offset, limit: PAGE_ELEMENTS });
+  return requestJson(url, readOptions(item.session, signal));
 }
 
 /** Redis clients store all values as bytes, so the content decides where the encoding does not. */

@@ -1,4 +1,4 @@
-import { useCallback, useEffect, useMemo, useRef, useState } from 'react';
+import { type ReactNode, useCallback, useEffect, useMemo, useRef, useState } from 'react';
 import type { JsonKey } from '../../protocol/http/diagnostics.js';
 import { useResource } from '../api/resource.js';
 import { formatBytes, formatCount, formatDuration } from '../format.js';
@@ -20,6 +20,7 @@ import {
 } from './keyApi.js';
 import { typeLabelOf } from './keyRow.tsx';
 import { KeyView, StoredValue } from './keyView.tsx';
+import { StreamGroups } from './streamGroups.tsx';
 import { EntryTags } from './tags.tsx';
 
 function render({ value, isTruncated }: Item, format: Format): string | undefined {
@@ -47,6 +48,18 @@ function Value({ item }: { item: Item }) {
   );
 }
 
+const STREAM_VIEWS = ['Entries', 'Groups'] as const;
+
+function Stream({ item, entries }: { item: Item; entries: ReactNode }) {
+  const [view, setView] = useState<(typeof STREAM_VIEWS)[number]>('Entries');
+  return (
+    <>
+      <Choice label="Show" options={STREAM_VIEWS} value={view} onChange={setView} />
+      {view === 'Entries' ? entries : <StreamGroups item={item} />}
+    </>
+  );
+}
+
 function factsOf(item: Item): Record<string, string> {
   const isCompressed = item.isGzipped || item.uncompressed_bytes !== undefined;
   return {
@@ -56,6 +69,7 @@ function factsOf(item: Item): Record<string, string> {
     ...(isCompressed && { Compression: 'gzip, shown decompressed' }),
     ...(item.uncompressed_bytes && { Uncompressed: formatBytes(item.uncompressed_bytes) }),
     Expires: item.ttl_ms === null ? 'never' : `in ${formatDuration(item.ttl_ms)}`,
+    ...(item.durable && { Database: `${item.database ?? 0}, durable` }),
     Slot: `${item.slot}`,
     Owners: item.owners.join(', ') || 'this node',
     Version: item.version,
@@ -91,7 +105,10 @@ export function KeyDetail({ name, session, onLoaded, onDeleted }: KeyDetailProps
   const content = (item: Item) => {
     const type = collectionTypeOf(item);
     if (type === undefined) return <Value key={item.version} item={item} />;
-    return <Elements key={type} type={type} item={item} onChanged={reload} onEmptied={onDeleted} />;
+    const elements = (
+      <Elements key={type} type={type} item={item} onChanged={reload} onEmptied={onDeleted} />
+    );
+    return type === 'stream' ? <Stream item={item} entries={elements} /> : elements;
   };
   const actions = (item: Item) => (
     <KeyActions item={item} onChanged={reload} onDeleted={onDeleted} />

@@ -2,22 +2,34 @@
 import type { ByNode, Diagnostics } from '../../protocol/http/diagnostics.js';
 import { useJson } from '../api/resource.js';
 import { formatBytes, formatCount, formatPercent } from '../format.js';
-import { Card } from '../ui/layout.tsx';
+import { Badge, Card } from '../ui/layout.tsx';
 import { Loaded, Unreachable } from '../ui/states.tsx';
 import { type Column, Table } from '../ui/table.tsx';
 import { type DatabaseUsage, databaseUsage } from './databaseUsage.js';
 
 export const DATABASES_PATH = '/v1/diagnostics/databases';
 const POLL_MS = 5000;
+const QUOTA_TONES = { 'nearly full': 'warn', full: 'bad' } as const;
 
 function quotaCell({ fullest }: DatabaseUsage) {
   if (fullest === undefined) return 'No quota';
-  const { bytes, quota_bytes, mode, node } = fullest;
-  const percent = formatPercent(Math.round((100 * bytes) / quota_bytes));
+  const { ratio, state, quota_bytes, mode, node } = fullest;
+  const tone = state && QUOTA_TONES[state];
   return (
     <>
-      {percent} of {formatBytes(quota_bytes)} on {node} ({mode})
-      <progress aria-hidden="true" value={bytes} max={quota_bytes} />
+      <span>
+        {formatPercent(Math.floor(100 * ratio))} of {formatBytes(quota_bytes)} on {node} ({mode})
+      </span>{' '}
+      {state && <Badge tone={tone}>{state}</Badge>}
+      <progress aria-hidden="true" className={tone} value={ratio} />
+    </>
+  );
+}
+
+function nameCell({ database, isDurable }: DatabaseUsage) {
+  return (
+    <>
+      Database {database} {isDurable && <Badge tone="info">durable</Badge>}
     </>
   );
 }
@@ -29,7 +41,7 @@ export function DatabasesPanel({ node }: { node: string }) {
   const rows = databaseUsage(report.data?.nodes.filter((it) => isSelected(it.node)) ?? []);
   const keys = node === '' ? 'keys' : 'keysWithCopies';
   const columns: Column<DatabaseUsage>[] = [
-    { title: 'Database', kind: 'name', cell: (row) => `Database ${row.database}` },
+    { title: 'Database', kind: 'name', cell: nameCell },
     { title: 'Keys', kind: 'number', cell: (row) => formatCount(row[keys]) },
     { title: 'Memory', kind: 'number', cell: (row) => formatBytes(row.bytes) },
     { title: 'Evicted', kind: 'number', cell: (row) => formatCount(row.evicted) },

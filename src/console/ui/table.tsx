@@ -39,6 +39,31 @@ export function Pager({ children, previous, next }: PagerProps) {
   );
 }
 
+interface OffsetPagerProps {
+  readonly offset: number;
+  /** The rows on this page, on a full page, and in all. */
+  readonly shown: number;
+  readonly pageRows: number;
+  readonly length: number;
+  readonly onMove: (offset: number) => void;
+}
+
+/** For rows that are loaded a page at a time. Their number may have shrunk below `offset`. */
+export function OffsetPager({ offset, shown, pageRows, length, onMove }: OffsetPagerProps) {
+  if (offset === 0 && length <= pageRows) return null;
+  const first = Math.min(offset, length);
+  const end = first + shown;
+  return (
+    <Pager
+      previous={offset > 0 && (() => onMove(Math.max(0, first - pageRows)))}
+      next={end < length && (() => onMove(end))}
+    >
+      {shown > 0 ? `${formatCount(first + 1)}–${formatCount(end)}` : 'None'} of{' '}
+      {formatCount(length)}
+    </Pager>
+  );
+}
+
 interface TableProps<Row> {
   readonly label: string;
   readonly columns: readonly Column<Row>[];

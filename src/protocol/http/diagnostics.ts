@@ -33,6 +33,10 @@ export type KeyMeta = DocumentOf<typeof schemas.KeyMeta>;
 export type CollectionPage = DocumentOf<typeof schemas.CollectionPage>;
 export type JsonElement = CollectionPage['elements'][number];
 
+/** `GET /v1/streams/groups/{key}` and `GET /v1/streams/pending/{key}`. */
+export type GroupPage = DocumentOf<typeof schemas.GroupPage>;
+export type PendingPage = DocumentOf<typeof schemas.PendingPage>;
+
 /** The body of `GET /v1/diagnostics/NAME`, from all members or with `?scope=node` from one. */
 export interface ByNode<T> {
   /** The responding node's clock. */

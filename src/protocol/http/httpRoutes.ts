@@ -37,6 +37,8 @@ const ROWS = {
   getKeyMeta: ['GET', '/v1/meta/{key}', 'get', 'read', 'keys'],
   getCollection: ['GET', '/v1/collections/{key}', 'get', 'read', 'keys'],
   editCollection: ['POST', '/v1/collections/{key}', 'call', 'write', 'keys'],
+  listGroups: ['GET', '/v1/streams/groups/{key}', 'get', 'read', 'keys'],
+  listPending: ['GET', '/v1/streams/pending/{key}', 'get', 'read', 'keys'],
   scanKeys: ['GET', '/v1/keys', 'scan', 'read', 'route'],
   countKeys: ['GET', '/v1/prefixes', 'scan', 'read', 'route'],
   increment: ['POST', '/v1/counters/{key}', 'incr', 'write', 'keys'],

@@ -152,6 +152,7 @@ export const KeyMeta = z.object({
   ttl_ms: int.nullable(),
   slot: int,
   owners: strings,
+  durable: z.literal(true).optional().describe('Present if the database is durable.'),
 });
 
 const textOrBase64 = z.union([string, z.object({ base64 })]);
@@ -169,6 +170,27 @@ export const CollectionPage = z.object({
       .describe('In a stream. A field may repeat.'),
     score: string.optional().describe('In a sorted set: a number, `inf` or `-inf`.'),
     expiry_ms: int.optional().describe('Of a field that expires: the Unix time in ms.'),
+  }),
+});
+
+export const GroupPage = z.object({
+  length: int.describe('The number of groups of the stream.'),
+  groups: listOf({
+    name: textOrBase64,
+    consumers: int,
+    pending: int.describe('The entries that were delivered and are not acknowledged.'),
+    lag: int.describe('The entries of the stream that have not been delivered to the group.'),
+    last_delivered_id: string,
+  }),
+});
+
+export const PendingPage = z.object({
+  length: int.describe('The number of pending entries of the group.'),
+  entries: listOf({
+    id: string,
+    consumer: textOrBase64,
+    idle_ms: number.describe('The time since the last delivery.'),
+    deliveries: number,
   }),
 });
 
@@ -384,6 +406,10 @@ export const Clients = byNode({
 export const Databases = byNode({
   keyspace_share: number.describe('The share of all partitions that the node holds, up to 1.'),
   unsharded: z.array(int).describe('The databases of which an owner holds every key.'),
+  durable: z.array(int).describe('The databases that lose no acknowledged write.'),
+  quota_usage: listOf({ database: int, ratio: number }).describe(
+    'The share in use of each quota that refuses writes. It does so above 1.',
+  ),
   databases: DATABASES,
 });
 

@@ -15,27 +15,37 @@ import { codeReply, jsonReply, statusReply } from './replies.js';
 
 export const DEFAULT_PAGE_ELEMENTS = 100;
 export const MAX_PAGE_ELEMENTS = 1000;
+const POSITIONS = ['offset', 'member', 'before'];
 const FAILURES: readonly (readonly [RegExp, StatusName])[] = [
   [/^WRONGTYPE/, 'WRONG_TYPE'],
+  [/^NOGROUP/, 'NOT_FOUND'],
   [/^NOPERM/, 'FORBIDDEN'],
   [/ exceeds? /, 'TOO_LARGE'],
   [/ is corrupt/, 'CORRUPT'],
 ];
 
 /** Throws `StatusError`. */
-function parsePageQuery(query: string): Query {
-  const parameters = new URLSearchParams(query);
-  const member = parameters.get('member');
-  if (member !== null) {
-    if (!parameters.has('offset')) return [member];
-    throw badRequest('give either member or offset');
-  }
+export function parseRange(parameters: URLSearchParams): [offset: number, limit: number] {
   const offset = parameters.get('offset') ?? '0';
   const limit = parameters.get('limit') ?? `${DEFAULT_PAGE_ELEMENTS}`;
   if (!/^\d{1,10}$/.test(offset)) throw badRequest('offset must be a position, counted from 0');
   if (!/^[1-9]\d*$/.test(limit) || Number(limit) > MAX_PAGE_ELEMENTS)
     throw badRequest(`limit must be 1 to ${MAX_PAGE_ELEMENTS}`);
   return [Number(offset), Number(limit)];
+}
+
+/** Throws `StatusError`. */
+function parsePageQuery(query: string): Query {
+  const parameters = new URLSearchParams(query);
+  if (POSITIONS.filter((name) => parameters.has(name)).length > 1)
+    throw badRequest('give only one of offset, member and before');
+  const member = parameters.get('member');
+  const before = parameters.get('before');
+  if (member !== null) return [member];
+  const [offset, limit] = parseRange(parameters);
+  if (before === null) return [offset, limit];
+  if (!/^(end|\d+-\d+)$/.test(before)) throw badRequest("before must be an entry's id, or end");
+  return [before === 'end' ? '+' : `(${before}`, limit, 'last'];
 }
 
 /** The reply for a call that has failed, or else undefined. Each reply must be one line. */
@@ -60,7 +70,7 @@ function collectionReply(response: ResponseReader): Reply {
 }
 
 export function getCollection(call: KeyCall): void {
-  const flags = call.readFlags(['offset', 'limit', 'member']);
+  const flags = call.readFlags([...POSITIONS, 'limit']);
   const query = parsePageQuery(call.exchange.query);
   call.execute(elementsRequest(call.storedKey, flags, query), collectionReply);
 }

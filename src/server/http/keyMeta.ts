@@ -1,6 +1,6 @@
 /** `GET /v1/meta/{key}`. Its requests are inspections, so they are no access to the key. */
 
-import { databaseOf } from '../../base/databases.js';
+import { databaseOf, isInMask } from '../../base/databases.js';
 import { routingSlotOf } from '../../base/slot.js';
 import { isCompressed, uncompressedLength } from '../../protocol/compression.js';
 import type { KeyMeta } from '../../protocol/http/diagnostics.js';
@@ -117,15 +117,18 @@ class MetaRead {
   }
 
   /** `response` is the last one that was accepted. */
-  reply(response: ResponseReader): Reply {
+  reply(response: ResponseReader, isDurable: boolean): Reply {
     if (this.#meta === undefined) return callFailure(response) ?? codeReply(STATUS.NOT_FOUND);
     const checks = { invalidated_tags: this.#invalidated, unchecked_tags: this.#unchecked };
-    return jsonReply(200, { ...this.#meta, ...(this.#meta.tags && checks) });
+    const durable = isDurable && { durable: true };
+    return jsonReply(200, { ...this.#meta, ...durable, ...(this.#meta.tags && checks) });
   }
 }
 
 export function getKeyMeta(call: KeyCall): void {
   call.checkQuery([]);
-  const read = new MetaRead(call.storedKey, call.deps.cluster);
-  call.readInSteps(read, (response) => read.reply(response));
+  const { cluster, store } = call.deps;
+  const isDurable = isInMask(cluster.durable | store.durableDatabases, call.database ?? 0);
+  const read = new MetaRead(call.storedKey, cluster);
+  call.readInSteps(read, (response) => read.reply(response, isDurable));
 }

@@ -16,6 +16,7 @@ import { getKeyMeta } from './keyMeta.js';
 import { codeReply, statusReply } from './replies.js';
 import type { RouteDeps } from './routeDeps.js';
 import { getSiblings, writeSibling } from './siblings.js';
+import { listGroups, listPending } from './streamGroups.js';
 import { listStrong } from './strongScan.js';
 import { deleteValue, getValue, putValue, touchValue } from './values.js';
 
@@ -51,6 +52,8 @@ export function keyRoutes(deps: RouteDeps) {
     touchKey: handler(touchValue),
     getKeyMeta: handler(getKeyMeta),
     getCollection: handler(getCollection),
+    listGroups: handler(listGroups),
+    listPending: handler(listPending),
     editCollection: handler((call) => post(call, 'editCollection', batchLimitBytes)),
     increment: handler((call) => post(call, 'increment', optionsLimitBytes)),
     batchGet: handler((call) => post(call, 'batchGet', batchLimitBytes)),

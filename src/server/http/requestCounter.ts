@@ -46,9 +46,11 @@ function databaseOf({ query }: HttpExchange, { isStrong }: CountedRoute): number
   return isDatabase(database) ? database : NO_DATABASE;
 }
 
+const INSPECTIONS: readonly HttpRoute['id'][] = ['getKeyMeta', 'listGroups', 'listPending'];
+
 /** See `FLAG_INSPECT`. */
 function isInspection({ query }: HttpExchange, { id }: HttpRoute): boolean {
-  if (id === 'getKeyMeta') return true;
+  if (INSPECTIONS.includes(id)) return true;
   return query !== '' && flagOf(new URLSearchParams(query), 'inspect') === true;
 }
 

@@ -3,6 +3,7 @@ import type { Runtime } from '../../base/runtime.js';
 import type { Limits } from '../../pipeline/limits.js';
 import type { Pipeline } from '../../pipeline/pipeline.js';
 import type { AccessControl } from '../../security/accessControl.js';
+import type { Store } from '../../store/store.js';
 import type { ClusterView } from '../../topology/view.js';
 import type { HttpExchange, Reply, RunCommands } from './exchange.js';
 
@@ -11,6 +12,7 @@ export interface RouteDeps extends Runtime {
   readonly pipeline: Pipeline;
   readonly limits: Limits;
   readonly cluster: ClusterView;
+  readonly store: Pick<Store, 'durableDatabases'>;
   /** Absent if every client may do everything. */
   readonly access: AccessControl | undefined;
   readonly handleAdmin: AdminHandler;

@@ -40,6 +40,8 @@ export const CASES: Partial<Record<RouteId, (keys: Keys) => Case[]>> = {
   touchKey: (keys) => onEach(keys, { query: 'ttl=1m' }),
   getKeyMeta: onEach,
   getCollection: onEach,
+  listGroups: onEach,
+  listPending: (keys) => onEach(keys, { query: 'group=g' }),
   editCollection: (keys) =>
     [keys.absent(), keys.value()].map((key) => ({
       key,
@@ -88,10 +90,11 @@ async function send(turn: Turn, route: HttpRoute, { key = '', query, body }: Cas
     siblings,
   }: Body = reply.text[0] === '{' ? JSON.parse(reply.text) : {};
   const command = isStrong && !/txn|lock/.test(route.name) ? `strong_${route.name}` : route.name;
+  const isInspection = /^\/v1\/(meta|streams)\//.test(route.path);
   // Each operation of a batch that runs is a request.
   const batch = route.path.startsWith('/v1/batch/') ? results : undefined;
   for (const result of batch ?? [{ code: siblings?.length === 0 ? 'NOT_FOUND' : code }])
-    turn.counts.addStatus(command, database, result.code, route.id === 'getKeyMeta');
+    turn.counts.addStatus(command, database, result.code, isInspection);
 }
 
 export const HTTP: Workload = {

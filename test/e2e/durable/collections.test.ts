@@ -300,3 +300,48 @@ it('restores, warms and prints a list above --max-value', VARIANT, async () => {
   const { stdout } = await orlop(['get', 'list', '--json', '--url', source.url]);
   expect(JSON.parse(stdout).value).toHaveLength(elements.length);
 });
+
+it('pages through the entries, groups and pending entries of a stream over HTTP', async () => {
+  const [server, redis] = await start();
+  const get = (path: string) => getJson(server, `/v1/${path}`);
+  for (const id of [1, 2, 3, 4, 5]) await redis.call('XADD', 's', id, 'f', 'v');
+  for (const group of ['a', Uint8Array.of(0xff)])
+    await redis.call('XGROUP', 'CREATE', 's', group, 0);
+  await redis.call('XREADGROUP', 'GROUP', 'a', 'c', 'COUNT', 2, 'STREAMS', 's', '>');
+  await redis.call('XCLAIM', 's', 'a', 'd', 0, 2, 'IDLE', 3_600_000);
+  await redis.call('XDEL', 's', 4);
+  await redis.call('SET', 'string', 'x');
+
+  const pages = { end: [3, 5], '5-0': [2, 3], '4-0': [2, 3], '2-0': [1], '1-0': [] };
+  for (const [before, ids] of Object.entries(pages)) {
+    const elements = ids.map((id) => ({ value: `${id}-0` }));
+    expect(await get(`collections/s?before=${before}&limit=2`)).toMatchObject({ elements });
+  }
+  const groups = [
+    { name: 'a', consumers: 2, pending: 2, lag: 2, last_delivered_id: '2-0' },
+    { name: { base64: '/w==' }, consumers: 0, pending: 0, lag: 4, last_delivered_id: '0-0' },
+  ];
+  expect(await get('streams/groups/s')).toEqual({ length: 2, groups });
+  expect(await get('streams/groups/s?offset=1')).toEqual({ length: 2, groups: groups.slice(1) });
+  expect(await get('streams/groups/s?offset=9')).toEqual({ length: 2, groups: [] });
+  const idle_ms = expect.toSatisfy((ms: number) => ms >= 3_600_000);
+  expect(await get('streams/pending/s?group=a&offset=1')).toEqual({
+    length: 2,
+    entries: [{ id: '2-0', consumer: 'd', idle_ms, deliveries: 2 }],
+  });
+  expect(await get('streams/pending/s?group_base64=/w==')).toEqual({ length: 0, entries: [] });
+  const problems = {
+    'collections/s?before=5': 400,
+    'collections/s?before=end&offset=0': 400,
+    'collections/string?before=end': 409,
+    'streams/groups/s?limit=1001': 400,
+    'streams/groups/absent': 404,
+    'streams/groups/string': 409,
+    'streams/pending/s': 400,
+    'streams/pending/s?group_base64=?': 400,
+    'streams/pending/s?group=absent': 404,
+    'streams/pending/absent?group=a': 404,
+  };
+  for (const [path, status] of Object.entries(problems))
+    expect(await get(path), path).toMatchObject({ status });
+});

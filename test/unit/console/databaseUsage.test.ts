@@ -12,7 +12,7 @@ function report(node: string, keysByDatabase: Record<number, number>, quota_byte
     evicted: 0,
     refused: 0,
   }));
-  return { node, keyspace_share: 0.5, unsharded: [2], databases };
+  return { node, keyspace_share: 0.5, unsharded: [2], durable: [], quota_usage: [], databases };
 }
 
 test('counts each key once, though some nodes hold none of a database', () => {
@@ -28,4 +28,15 @@ test('counts an unsharded database exactly while one of its owners is missing', 
 test('finds the node that has used the largest share of its quota', () => {
   const nodes = [report('a', { 1: 9 }, 1000), report('b', { 1: 5 }, 100), report('c', { 1: 20 })];
   expect(databaseUsage(nodes)[0]?.fullest?.node).toBe('b');
+});
+
+test.each([
+  ['evicts', undefined, { ratio: 3, state: undefined }],
+  ['refuses writes, with room', 0.8, { ratio: 0.8, state: undefined }],
+  ['refuses writes soon', 0.81, { ratio: 0.81, state: 'nearly full' }],
+  ['refuses writes now', 0.999, { state: 'full' }],
+])('rates a quota that %s, in a database of three times its size', (_, ratio, fullest) => {
+  const quota_usage = ratio === undefined ? [] : [{ database: 1, ratio }];
+  const nodes = [{ ...report('a', { 1: 30 }, 100), quota_usage }];
+  expect(databaseUsage(nodes)).toMatchObject([{ fullest }]);
 });

@@ -55,6 +55,11 @@ function limit(description: string, maximum = MAX_PAGE_KEYS, usual = DEFAULT_SCA
   return query('limit', description, { type: 'integer', minimum: 1, maximum, default: usual });
 }
 
+const PAGE_PARAMETERS = [
+  query('offset', 'The position of the first element.', { type: 'integer', minimum: 0 }),
+  limit('The most elements on a page.', MAX_PAGE_ELEMENTS, DEFAULT_PAGE_ELEMENTS),
+];
+
 const DATABASE = query('database', 'The database of the keys.', {
   type: 'integer',
   minimum: 0,
@@ -192,11 +197,11 @@ const KEYS = {
     responses: { 200: ['Success.', 'KeyMeta'], 404: MISSING },
   },
   getCollection: {
-    summary: 'List the elements of a hash, list, set or sorted set',
+    summary: 'List the elements of a hash, list, set, sorted set or stream',
     parameters: [
-      query('offset', 'The position of the first element.', { type: 'integer', minimum: 0 }),
-      limit('The most elements on a page.', MAX_PAGE_ELEMENTS, DEFAULT_PAGE_ELEMENTS),
+      ...PAGE_PARAMETERS,
       query('member', 'In place of a page, only the element with this field or member.'),
+      query('before', "In place of `offset`, a stream's last entries before this id or `end`."),
       INSPECT,
       ...CACHE_PARAMETERS,
     ],
@@ -217,6 +222,25 @@ const KEYS = {
       412: CONDITION_FAILED,
       413: TOO_LARGE,
       507: NO_SPACE,
+    },
+  },
+  listGroups: {
+    summary: 'List the consumer groups of a stream',
+    parameters: [...PAGE_PARAMETERS, ...CACHE_PARAMETERS],
+    responses: { 200: ['Success.', 'GroupPage'], 404: MISSING, 409: ['The key holds no stream.'] },
+  },
+  listPending: {
+    summary: 'List the pending entries of a consumer group',
+    parameters: [
+      query('group', 'The name of the group.'),
+      query('group_base64', 'In place of `group`, a name that is not UTF-8.'),
+      ...PAGE_PARAMETERS,
+      ...CACHE_PARAMETERS,
+    ],
+    responses: {
+      200: ['Success.', 'PendingPage'],
+      404: ['The key or the group does not exist.'],
+      409: ['The key holds no stream.'],
     },
   },
   scanKeys: read(
