@@ -13,7 +13,7 @@ import { invariant } from '../../base/invariant.js';
 import type { FeedReader } from '../../store/feedReader.js';
 
 /** Maximum bytes read from one feed at a time, so that no feed starves the others. */
-const READ_MAX_BYTES = 256 * 1024;
+const READ_MAX_BYTES = 1024 * 1024;
 const NO_TICKET = Number.POSITIVE_INFINITY;
 
 interface Cursor {
