@@ -1,10 +1,12 @@
 /** The Redis clients of a healthy node, while another node fails. */
 import { setImmediate } from 'node:timers/promises';
 import { afterEach, describe, expect, it } from 'vitest';
+import { indirectRequest } from '../../src/cluster/coordinator/peerRequests.js';
 import { requestFrame } from '../../src/protocol/request.js';
 import { firstResponse, ResponseReader } from '../../src/protocol/responseReader.js';
 import { STATUS } from '../../src/protocol/status.js';
-import { OP_SET } from '../../src/protocol/wire.js';
+import { OP_GET, OP_SET } from '../../src/protocol/wire.js';
+import type { Member } from '../../src/topology/topology.js';
 import { Fleet } from './fleet.js';
 import { RespSocket } from './respSocket.js';
 import { ScriptedCluster, SECOND_MS } from './scriptedCluster.js';
@@ -46,6 +48,22 @@ it('a write at another owner wins over the last one of a master whose clock was 
   fleet.expectHealthy('abc');
   world.run(5 * SECOND_MS);
   expect([...'abc'].map((id) => fleet.node(id).peek(key).value)).toEqual(Array(3).fill('second'));
+});
+
+it('a node whose link fails while it passes on a probe reports that the target is down', () => {
+  const fleet = new Fleet('abc');
+  const { world } = fleet;
+  const { forwarder, view } = fleet.node('b');
+  const probe = indirectRequest('a', requestFrame({ id: 0, opcode: OP_GET, key: 'k' }));
+  const statuses: (number | undefined)[] = [];
+  world.host('a').pause(SECOND_MS);
+  forwarder.request(view.memberOf('c') as Member, probe, Number.POSITIVE_INFINITY, (response) =>
+    statuses.push(response?.status),
+  );
+  world.run(10);
+  fleet.kill('a');
+  world.run(10);
+  expect(statuses).toEqual([STATUS.NO_MASTER]);
 });
 
 it('forwarded native writes are repeated in order once a frozen owner is demoted', () => {

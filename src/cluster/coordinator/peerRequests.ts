@@ -78,7 +78,8 @@ export function handleIndirect(
   else {
     const callback: PendingRequest['callback'] = (response, isUnsent) => {
       if (response !== undefined) deliver(session, responseWithId(id, response));
-      else reject(isWrite(opcode) && !isUnsent ? STATUS.OUTCOME_UNKNOWN : STATUS.NOT_MASTER);
+      else if (isWrite(opcode) && !isUnsent) reject(STATUS.OUTCOME_UNKNOWN);
+      else reject(canReach(deps, target) ? STATUS.NOT_MASTER : STATUS.NO_MASTER);
     };
     const untilMs = clock.monotonicMs() + (deadlineMs || DEFAULT_TIMEOUT_MS);
     const pending = { id: 0, deadlineMs: untilMs, isLongPoll: opcode === OP_AWAIT_TURN, callback };
