@@ -5,6 +5,7 @@
  *     …
  *     <!-- end: scale -->
  */
+import type { Published } from './published.js';
 
 /** The pages that contain generated tables. */
 export const PAGES = [
@@ -39,4 +40,12 @@ export function markdownTable(
     column > 0 && lines.every((line) => NUMERIC.test(line[column] ?? ''));
   const rule = head.map((_, column) => (isNumeric(column) ? '---:' : '---'));
   return [head, rule, ...lines].map((cells) => `| ${cells.join(' | ')} |`).join('\n');
+}
+
+/** The line below a table: its legend, and where and when it was measured. */
+export function caption({ about }: Published, legend: string): string {
+  const day = about.takenAt.slice(0, 10);
+  const machine = `${about.cores} × ${about.cpu}`;
+  const install = about.isInstalled ? ', the npm package' : '';
+  return `<sub>${legend}. ${machine}, Node ${about.node.slice(1)}${install}, ${day}.</sub>`;
 }

@@ -5,22 +5,15 @@ import type { MemberRow, MemoryRow } from '../memory/rows.js';
 import { PIPELINED, SCENARIOS } from '../server/scenarios.js';
 import { labelOf, type MemoryRow as PeerMisses } from '../trace/peers/equalMemory.js';
 import type { TraceRow } from '../trace/point.js';
-import { markdownTable } from './page.js';
-import { type Published, readPublished } from './published.js';
-import { claims, summaryTable } from './summary.js';
+import { caption, markdownTable } from './page.js';
+import { readPublished } from './published.js';
+import { summaryTable } from './summary.js';
 
 type View = () => string;
 
 const MISSING = '–';
 
 /** States the unit, and the machine and date of the measurement. */
-function caption({ about }: Published, legend: string): string {
-  const day = about.takenAt.slice(0, 10);
-  const machine = `${about.cores} × ${about.cpu}`;
-  const install = about.isInstalled ? ', the npm package' : '';
-  return `<sub>${legend}. ${machine}, Node ${about.node.slice(1)}${install}, ${day}.</sub>`;
-}
-
 function withCaption(name: string, tableText: string, legend: string): string {
   return `${tableText}\n\n${caption(readPublished(name), legend)}`;
 }
@@ -315,7 +308,6 @@ const tracing: View = () => {
 };
 
 const VIEWS: Readonly<Record<string, View>> = {
-  claims,
   summary: summaryTable,
   peers,
   commands,

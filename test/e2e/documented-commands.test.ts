@@ -12,9 +12,8 @@ import { hasNamespaces, runPage } from './support/pageShell.js';
 const COVERED_ELSEWHERE: Readonly<Record<string, string>> = {
   'npm install': '.ci/run',
   'npm test': '.ci/run',
+  'npm run bench': 'test/e2e/bench.test.ts',
   'npx orlop import redis://redis.internal:6379': 'test/compat/import.test.ts',
-  'docker build --tag orlop .': 'test/deploy/image.test.ts',
-  'docker compose --file deploy/compose.yaml up --detach': 'test/deploy/static/compose.test.ts',
 };
 
 const readme = commandsOf(readFileSync(packageFile('README.md'), 'utf8'));
