@@ -57,7 +57,7 @@ it('a node whose link fails while it passes on a probe reports that the target i
   const probe = indirectRequest('a', requestFrame({ id: 0, opcode: OP_GET, key: 'k' }));
   const statuses: (number | undefined)[] = [];
   world.host('a').pause(SECOND_MS);
-  forwarder.request(view.memberOf('c') as Member, probe, Number.POSITIVE_INFINITY, (response) =>
+  forwarder?.request(view.memberOf('c') as Member, probe, Number.POSITIVE_INFINITY, (response) =>
     statuses.push(response?.status),
   );
   world.run(10);

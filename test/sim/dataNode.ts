@@ -166,7 +166,7 @@ export class DataNode implements Process {
   readonly #pending = new Map<number, (response: ResponseReader) => void>();
   readonly #sweepTimer: Timer;
   readonly #transport: SimTransport;
-  readonly forwarder: Forwarder;
+  readonly #forwarder: Forwarder;
   readonly #waits: ClientWaiters;
   readonly #pubSub: PubSub;
   readonly #positions = new PositionTable();
@@ -200,7 +200,7 @@ export class DataNode implements Process {
     const makeLink = this.#transport.link.bind(this.#transport);
     const shared = { clock, timers, random, credentials: NO_CREDENTIALS, makeLink, view, lane };
     const forwarder = new Forwarder({ ...shared, self: () => host.id });
-    this.forwarder = forwarder;
+    this.#forwarder = forwarder;
     this.#waits = new ClientWaiters({ ...shared, forwarder, guard: (work) => work() });
     const replicaChecks = new ReplicaChecks({ ...shared, progress, forwarder });
     this.#pubSub = this.#createPubSub({ ...shared, progress, forwarder, replicaChecks });
@@ -256,7 +256,7 @@ export class DataNode implements Process {
   #createPubSub(deps: Omit<MessageBarrierDeps, 'guard'>): PubSub {
     return new PubSub({
       ...deps,
-      forwarder: this.forwarder,
+      forwarder: this.#forwarder,
       barrier: new MessageBarrier({ ...deps, guard: (task) => task() }),
       connect: new Broker().connect,
       counters: SharedState.create(1).counters(0),
@@ -384,7 +384,7 @@ export class DataNode implements Process {
 
   /** The number of requests that it has forwarded on the fast path. */
   get relayed(): number {
-    return this.forwarder.relayed;
+    return this.#forwarder.relayed;
   }
 
   lags(): PeerLag[] {

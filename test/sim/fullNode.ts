@@ -379,6 +379,10 @@ export class FullNode implements Process {
     return this.#thread.forwarder?.relayed ?? 0;
   }
 
+  get forwarder(): ServerThread['forwarder'] {
+    return this.#thread.forwarder;
+  }
+
   /** Sends one request as a client of this node. */
   send(
     request: Omit<Request, 'id'>,
