@@ -343,7 +343,9 @@ describe.each(BUILDS)('the core against a Map model (%s)', (build) => {
       seen.blocked += disk?.blocked ?? 0;
       seen.promoted += store.stats().tier.promoted;
     });
-    checkProperty(FILE, 20, property);
+    // The cases share their inputs, which may lack an event. So the last one draws until all occur.
+    const isLast = bounds.policy === POLICIES.at(-1) && bounds.arenas === 3;
+    checkProperty(FILE, 20, property, () => !isLast || Object.values(seen).every((n) => n > 0));
   });
 
   test('the tiered runs covered every tier event', () => {

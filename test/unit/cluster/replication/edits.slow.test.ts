@@ -76,9 +76,9 @@ describe('an edit', () => {
   });
 
   test('follows a whole value in a later feed, even behind a backlog', () => {
-    const pair = new Replicas().start();
+    const pair = new Replicas(LIMITS, 2, ['a', 'b'], 4 * 1024 * 1024).start();
     const { body: value } = peek(pair.node);
-    for (let n = 0; n < 3; n++) pair.otherLane.set('other', new Uint8Array(200_000));
+    for (let n = 0; n < 8; n++) pair.otherLane.set('other', new Uint8Array(200_000));
     pair.otherLane.call({ op: OP.SET, key: KEY, encoding: TYPE_LIST, value });
     append(pair.node);
     expect(pair.fanOut.pump()).toBe(true);
