@@ -17,6 +17,7 @@ import {
 } from '../sockets/directSocket.js';
 import { FRAGMENT_BYTES, readMessages } from '../sockets/frameFastPath.js';
 import { FrameMasker, fragmentedFrames } from '../sockets/frameMasker.js';
+import { limitTlsRecords } from '../sockets/tlsRecords.js';
 import { CLOSE_ABNORMAL } from './handshake.js';
 import { toConnectionOptions } from './nodeTls.js';
 import type { TlsOptions, TlsProvider } from './options.js';
@@ -26,8 +27,7 @@ import type { Socket, SocketEvents, SocketFactory } from './socket.js';
 const MAX_MESSAGE_BYTES = 2 ** 30;
 /**
  * A larger message is sent in fragments, because uWebSockets.js does not show a node that a frame
- * is still arriving. Unsolicited pongs between the fragments do. Pings would too, but it replies to
- * those during the read, which loses TLS input.
+ * is still arriving. Unsolicited pongs between the fragments do.
  */
 const MAX_WHOLE_BYTES = 2 * FRAGMENT_BYTES;
 const { OPEN } = WebSocket;
@@ -131,6 +131,7 @@ class NodeSocket implements Socket {
     if (!IS_NODE) return;
     socket.once('upgrade', (response) => {
       this.#stream = response.socket;
+      limitTlsRecords(response.socket);
     });
   }
 

@@ -5,6 +5,7 @@ import { createServer as createHttpServer } from 'node:http';
 import { type AddressInfo, createServer } from 'node:net';
 import { connect, createServer as createTlsServer } from 'node:tls';
 import { describe, expect, it, onTestFinished } from 'vitest';
+import { WebSocketServer } from 'ws';
 import { systemRandom } from '../../src/base/random.js';
 import { systemTimers } from '../../src/base/timers.js';
 import { NO_CREDENTIALS } from '../../src/cluster/transport/peerCredentials.js';
@@ -17,6 +18,7 @@ import { TlsAcceptor } from '../../src/server/listeners/tlsAcceptor.js';
 import { isBinding, loadBinding } from '../../src/server/listeners/uws/binding.js';
 import { createSslApp } from '../../src/server/listeners/uws/sslApp.js';
 import { remoteEndpointOf as uwsEndpointOf } from '../../src/server/listeners/uws/uwsApp.js';
+import { MAX_RECORD_BYTES } from '../../src/sockets/tlsRecords.js';
 import { fetchTls, makeAuthority, makeCertificate } from './support/certificates.js';
 import { LISTENER_NAMES } from './support/listeners.js';
 
@@ -96,13 +98,11 @@ it('the loading server speaks TLS', async () => {
 });
 
 describe('a peer link', () => {
-  it.each([false, true])('sends its header (TLS: %s)', async (hasTls) => {
-    const http = createHttpServer();
-    const secure = createTlsServer({ cert, key }, (socket) => http.emit('connection', socket));
+  function startLink(port: number, hasTls: boolean, name = 'a'): PeerLink {
     const link = new PeerLink({
       host: HOST,
-      port: await listen(hasTls ? secure : http),
-      name: 'a',
+      port,
+      name,
       expected: () => undefined,
       credentials: { ...NO_CREDENTIALS, hasTls },
       timers: systemTimers,
@@ -112,9 +112,30 @@ describe('a peer link', () => {
       onResponses: () => {},
     });
     link.start();
+    return link;
+  }
+
+  it.each([false, true])('sends its header (TLS: %s)', async (hasTls) => {
+    const http = createHttpServer();
+    const secure = createTlsServer({ cert, key }, (socket) => http.emit('connection', socket));
+    const link = startLink(await listen(hasTls ? secure : http), hasTls);
     const [request, socket] = await once(http, 'upgrade');
     link.stop();
     socket.destroy();
     expect(request.headers[PEER_LINK_HEADER]).toBe('1');
+  });
+
+  it('without a key sends the small TLS records that uWebSockets.js needs', async () => {
+    const http = createHttpServer();
+    const secure = createTlsServer({ cert, key }, (socket) => http.emit('connection', socket));
+    const link = startLink(await listen(secure), true, 'a'.repeat(3 * MAX_RECORD_BYTES));
+    const [socket, request] = await once(new WebSocketServer({ server: http }), 'connection');
+    // Node emits each record by itself.
+    const sizes: number[] = [];
+    request.socket.on('data', (record: Buffer) => sizes.push(record.length));
+    await once(socket, 'message');
+    link.stop();
+    socket.terminate();
+    expect(Math.max(...sizes)).toBe(MAX_RECORD_BYTES);
   });
 });

@@ -115,6 +115,18 @@ describe.each(variants(LISTENER_NAMES))('the %s listener', (listener) => {
     expect(body === large).toBe(true);
   });
 
+  it('keeps a connection on which large values move both ways at once', async () => {
+    const client = open(server.url);
+    const value = randomBytes(1024 * 1024);
+    const exchange = async (_: unknown, n: number): Promise<void> => {
+      for (let round = 0; round < 6; round++) {
+        await client.set(`large:${n}`, value);
+        await client.get(`large:${n}`);
+      }
+    };
+    await expect(Promise.all(Array.from({ length: 16 }, exchange))).resolves.toHaveLength(16);
+  });
+
   it('accepts valid client certificates, also below an intermediate', async () => {
     for (const { cert, key } of [await issue(), await belowIntermediate({})(authority)]) {
       expect(await firstAttempt(server.url, { ca, cert, key })).toBe('connected');

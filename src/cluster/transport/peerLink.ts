@@ -29,6 +29,7 @@ import { PEER_LINK_HEADER } from '../../security/remoteEndpoint.js';
 import { connectDirectly, descriptorOf, writeDirectly } from '../../sockets/directSocket.js';
 import { readMessages } from '../../sockets/frameFastPath.js';
 import { zeroMaskHeader } from '../../sockets/frameMasker.js';
+import { limitTlsRecords } from '../../sockets/tlsRecords.js';
 import { unwrittenBytes } from '../../sockets/transferProgress.js';
 import { exchangeKeyProofs } from './keyProofs.js';
 import type { LinkKey } from './linkKeyring.js';
@@ -56,7 +57,9 @@ function onceConnected(tcp: Socket, handshakeMs: number, secure: () => Socket): 
 function startTls(socket: Socket, key: LinkKey | undefined): Socket {
   if (key !== undefined) return connectWithKey(socket, key);
   // Without keys, a cluster is confined to loopback, and TLS only gets the link through the port.
-  return connectTls({ socket, rejectUnauthorized: false, ALPNProtocols: [...ALPN_PROTOCOLS] });
+  const tls = connectTls({ socket, rejectUnauthorized: false, ALPNProtocols: [...ALPN_PROTOCOLS] });
+  limitTlsRecords(tls);
+  return tls;
 }
 
 /** A reconnecting link to a peer. */
