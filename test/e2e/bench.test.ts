@@ -41,7 +41,8 @@ describe('orlop bench', () => {
     ca = authority.cert;
     const tls = writeCertificate(folder.path, 'node', await makeCertificate({ issuer: authority }));
     const file = folder.write('users.yaml', users);
-    node = await startServer({ flags: [...tls, '--users-file', file], tls: { ca } });
+    const flags = [...tls, '--users-file', file, '--quota', '4=1mb:noeviction'];
+    node = await startServer({ flags, tls: { ca } });
   });
   afterAll(() => node.stop('SIGKILL'));
 
@@ -115,11 +116,20 @@ describe('orlop bench', () => {
     expect({ code, stdout }).toEqual({ code: 4, stdout: '' });
     expect(JSON.parse(stderr).error).toEqual({
       code: 'FORBIDDEN',
-      message: expect.stringContaining('under other:'),
+      message: expect.stringContaining('under "other:'),
     });
   });
 
-  it.each(['--writes 101', '--duration 10', '--threads 9', '--value-size 0'])(
+  it('does not leave a quota full that its keys have filled', async () => {
+    const { code, stderr } = await bench('--database 4 --value-size 10kb');
+    expect({ code, stderr }).toEqual({ code: 4, stderr: expect.stringContaining('the quota') });
+    const client = connect(node.url, { token: keyOf('shop'), tls: { ca }, database: 4 });
+    onTestFinished(() => client.close());
+    await client.set('shop:job', new Uint8Array(100_000));
+    expect(await client.get('shop:job')).toHaveLength(100_000);
+  });
+
+  it.each(['--writes 101', '--duration 10', '--threads 9', '--value-size 0', '--out /dev/null/a'])(
     'refuses %s',
     async (flags) => expect(await bench(flags)).toMatchObject({ code: 2, stdout: '' }),
   );

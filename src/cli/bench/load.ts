@@ -25,19 +25,30 @@ const POLL_MS = 10;
 const STORES_IN_FLIGHT = 256;
 const STORED_BYTES_IN_FLIGHT = 4 * MIB;
 
-/** Stores every key, so that reads hit. Rejects at the first error. */
+/**
+ * Stores every key, so that reads hit. At the first error it deletes them again, and rejects: they
+ * may have filled a quota, which would refuse an application's writes until they expire.
+ */
 export async function storeKeys(client: Client, load: Load, signal: AbortSignal): Promise<void> {
-  const value = systemRandom.bytes(load.valueBytes);
-  let next = 0;
+  const { prefix, keys, valueBytes, ttlMs } = load;
+  const value = systemRandom.bytes(valueBytes);
+  const length = Math.min(STORES_IN_FLIGHT, Math.ceil(STORED_BYTES_IN_FLIGHT / valueBytes));
+  let count = 0;
+  let failure: Error | undefined;
   const store = async (): Promise<void> => {
-    while (next < load.keys && !signal.aborted)
-      await client.set(load.prefix + next++, value, { ttl: load.ttlMs });
+    while (count < keys && !signal.aborted && failure === undefined)
+      await client.set(prefix + count++, value, { ttl: ttlMs }).catch((error: Error) => {
+        failure ??= error;
+      });
   };
-  const length = Math.min(STORES_IN_FLIGHT, Math.ceil(STORED_BYTES_IN_FLIGHT / load.valueBytes));
-  await Promise.all(Array.from({ length }, store)).catch((error: Error) => {
-    error.message = `cannot store the keys under ${load.prefix} (${error.message})`;
-    throw error;
-  });
+  const remove = async (): Promise<void> => {
+    while (count > 0 && !signal.aborted) await client.del(prefix + --count);
+  };
+  await Promise.all(Array.from({ length }, store));
+  if (failure === undefined) return;
+  await Promise.allSettled(Array.from({ length: STORES_IN_FLIGHT }, remove));
+  failure.message = `cannot store the keys under "${prefix}": ${failure.message}`;
+  throw failure;
 }
 
 export function describeData({ keys, valueBytes, writeShare }: Load): string {

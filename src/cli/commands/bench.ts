@@ -1,10 +1,10 @@
 /** `orlop bench`: loads a running node or cluster, and reports throughput and latency. */
-import { mkdirSync, mkdtempSync } from 'node:fs';
+import { accessSync, constants, mkdirSync, mkdtempSync } from 'node:fs';
 import { availableParallelism, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { systemClock } from '../../base/clock.js';
 import { DAY_MS, formatDuration, parseDurationWithUnit } from '../../base/durations.js';
-import { InputError } from '../../base/errors.js';
+import { InputError, messageOf } from '../../base/errors.js';
 import { systemRandom } from '../../base/random.js';
 import { MIB, parseSize } from '../../base/sizes.js';
 import { VERSION } from '../../base/version.js';
@@ -48,7 +48,8 @@ Examples:
   orlop bench --value-size 4kb --writes 50 --level quorum
   orlop bench --url wss://cache-1:7700 --tls-ca ca.pem --auth-token-file shop.key --prefix shop:
 
-It writes only keys under --prefix and a random id, which expire a few minutes after the run.
+It writes only keys under --prefix and a random id. Their TTL is the duration, plus a minute,
+plus a second for every 1,000 keys.
 Ctrl-C ends the run early, and still reports. The exit code is 4 if a request failed.`;
 
 const WARM_UP_MS = 1000;
@@ -115,11 +116,20 @@ async function measure(shell: Shell<BenchFlags>, load: Load, signal: AbortSignal
   }
 }
 
+/** A directory that cannot be written must not cost the results of a long run. */
+function prepareDirectory(path: string): void {
+  try {
+    mkdirSync(path, { recursive: true });
+    accessSync(path, constants.W_OK);
+  } catch (error) {
+    throw new InputError(`cannot write to the --out directory: ${messageOf(error)}`);
+  }
+}
+
 async function bench(shell: Shell<BenchFlags>): Promise<void> {
   const load = parseLoad(shell);
   const { out } = shell.flags;
-  // A directory that cannot be made must not cost the results of a long run.
-  if (out !== undefined) mkdirSync(out, { recursive: true });
+  if (out !== undefined) prepareDirectory(out);
   const startedAt = new Date(systemClock.nowMs()).toUTCString();
   const stop = new AbortController();
   const unlisten = onShutdownSignal(() => stop.abort());
