@@ -227,6 +227,8 @@ export const RULES: readonly Rule[] = [
   checkAdvertised,
   checkMemory,
   checkMemberLimit,
+  // The next rule does not get to the quotas if `memory` is invalid.
+  ({ quota }) => parseQuotas(quota, Number.POSITIVE_INFINITY),
   ({ quota, memory }) => parseQuotas(quota, memory),
   checkTier,
   (values) => checkFitsFrame(values, 'max-pipelined'),

@@ -546,6 +546,11 @@ describe('a configuration with several problems', () => {
     expect(title).toBe(`${expected.length} problems:`);
   });
 
+  it('has a malformed quota beside an invalid memory', () => {
+    const flags = { memory: 'much', quota: '99=1mb' };
+    expect(problemsOf({ flags })).toEqual(containing('2 problems', 'memory: ', '"99=1mb"'));
+  });
+
   it('has none that only follows from an invalid setting', () => {
     const secrets = { authToken: 'two words', clusterKeyFile: '/nonexistent' };
     const flags = { ...secrets, host: '0.0.0.0', allowPlaintext: true, join: '10.0.0.1:7701' };
