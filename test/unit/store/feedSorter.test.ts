@@ -40,6 +40,13 @@ class Routes {
   }
 }
 
+function moveHead({ arena }: Rig, position: number): void {
+  const words = new Uint32Array(arena.handle.memory.buffer);
+  const laneAt = words[arena.constant('H_LANES_AT') / 4] as number;
+  for (const name of ['L_FEED_HEAD', 'L_FEED_PREPARED'])
+    words[(laneAt + arena.constant(name)) / 4] = position;
+}
+
 // The last case has more routes than the sorter has batches.
 test.each([1, 7, 200])(`the core sorts like the host, with %i routes (seed ${seed})`, (routes) => {
   const random = seededRandom(seed);
@@ -47,6 +54,9 @@ test.each([1, 7, 200])(`the core sorts like the host, with %i routes (seed ${see
   rig.store.publish(true, 'peers');
   rig.store.publish(true, 'log');
   const [feed, same] = [rig.arena.openFeed(0, 'peers'), rig.arena.openFeed(0, 'log')];
+  moveHead(rig, 2 ** 32 - MIB);
+  feed.skip();
+  same.skip();
   const [actual, expected] = [new Routes(routes), new Routes(routes)];
   let sortedCount = 0;
   const sinks = actual.writers.map((writer) => ({
@@ -59,7 +69,7 @@ test.each([1, 7, 200])(`the core sorts like the host, with %i routes (seed ${see
   for (let slot = 0; slot < SLOTS; slot++)
     sorter.setRoute(sinks[slot % routes] as (typeof sinks)[0], slot, slot + 1);
 
-  // The rounds write about twice the size of the ring.
+  // The rounds write about twice the size of the ring, so its positions wrap too.
   for (let round = 0; round < 12; round++) {
     for (let n = 0; n < 300; n++) {
       const key = storedKey(random.below(3), Buffer.from(`key:${random.below(500)}`));
@@ -78,6 +88,7 @@ test.each([1, 7, 200])(`the core sorts like the host, with %i routes (seed ${see
     feed.release();
     same.release();
   }
+  expect(feed.position).toBeLessThan(2 ** 31);
   expect(actual.hex).toEqual(expected.hex);
   expect(sortedCount + actual.count).toBe(expected.count);
   expect(sortedCount).toBeGreaterThan(expected.count / 5);
