@@ -51,7 +51,8 @@ function cellsOf([title, bench, scenario, { of, text }]: Line): string[] {
 function threadsSentence(): string {
   const rateOf = (scenario: RegExp): number => rowOf('threads', scenario, 'orlop').opsPerSecond;
   const [one, two] = [/ SETs, 1 /, / SETs, 2 /].map((it) => rateText(rateOf(it)));
-  return `A second thread raises one node's pipelined Redis commands from ${one} to ${two} (\`threads\`).`;
+  const subject = "A second thread raises one node's pipelined Redis commands";
+  return `${subject} from ${one} to ${two} (\`threads\`).`;
 }
 
 export function summaryTable(): string {
