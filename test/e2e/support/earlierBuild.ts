@@ -17,7 +17,7 @@ import { promisify } from 'node:util';
 import { packageFile, packageRoot } from '../../../src/base/packageRoot.js';
 
 /** The previous release or, until there is one, a commit with the current peer protocol. */
-export const EARLIER_COMMIT = '7f536b37b3785f34c2ae599d24027698db961b0a';
+export const EARLIER_COMMIT = 'f9214fc1dfbda4d565ad5cd701208e23b53fdf73';
 /** The highest cluster version that it supports. */
 export const EARLIER_VERSION = 1;
 
