@@ -1,5 +1,5 @@
 /**
- * What `npm run bench` runs by default: the core, one node, a cluster and HTTP, in about a minute.
+ * The default of `npm run bench`: the core, one node, a cluster and HTTP, in about a minute.
  * It shares its load generator and its report with `orlop bench`, and needs nothing but Node.
  */
 import { mkdtempSync, rmSync } from 'node:fs';

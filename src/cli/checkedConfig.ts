@@ -1,4 +1,4 @@
-/** What `serve`, `dev` and `config --check` require of a configuration before they use it. */
+/** The checks that `serve`, `dev` and `config --check` make of a configuration before its use. */
 import { systemClock } from '../base/clock.js';
 import type { Config } from '../config/config.js';
 import { readFile } from '../config/readFile.js';

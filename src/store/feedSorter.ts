@@ -4,7 +4,7 @@ import type { Core } from './core.js';
 import type { FeedReader } from './feedReader.js';
 import { SORT_AREA_BYTES } from './geometry.js';
 
-/** What decides where a record goes. The first two are masks of databases. */
+/** The rules for sorting and encoding a record. The first two are masks of databases. */
 export interface SortRules {
   readonly skipped: number;
   readonly unsharded: number;

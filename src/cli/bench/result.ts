@@ -1,4 +1,4 @@
-/** What a benchmark has measured, and the figures that the terminal and the page both show. */
+/** The results of a benchmark, and the figures that the terminal and the page both show. */
 import type { Histogram, JsHistogram } from 'hdr-histogram-js';
 import { sumOf } from '../../base/sum.js';
 import type { ErrorCount } from './generator.js';
@@ -62,7 +62,7 @@ function problemsOf(result: Result): string[] {
   return problems.map((problem) => `${result.name}: ${problem}`);
 }
 
-/** What a reader must know to trust the table. */
+/** The notes that a reader needs in order to trust the table. */
 export function notesOf(results: readonly Result[]): string[] {
   const notes = results.flatMap(problemsOf);
   if (results.some((result) => result.isGeneratorSaturated))

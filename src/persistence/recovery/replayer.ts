@@ -79,7 +79,7 @@ export interface ReplayerDeps {
   readonly pause: (ms: number) => void;
 }
 
-/** What recovery knows about a put besides its record. */
+/** The facts that recovery has about a put besides its record. */
 interface PutDetails {
   readonly location?: BlockLocation | undefined;
   readonly rank?: number | undefined;
