@@ -165,7 +165,8 @@ describe('orlop serve', () => {
   it('reports invalid settings and exits with 2', async () => {
     const open = await orlop(['serve', '--host', '0.0.0.0']);
     expect(open.code).toBe(2);
-    expect(open.stderr).toMatch(/^orlop: refusing to listen on 0\.0\.0\.0 without an auth token/);
+    expect(open.stderr).toMatch(/refusing to listen on 0\.0\.0\.0 without an auth token/);
+    expect(open.stderr).toMatch(/^orlop: 2 problems:.*without TLS/s);
     const huge = await orlop(['serve', '--memory', '9999gb']);
     expect(huge).toMatchObject({ code: 2 });
     expect(huge.stderr).toContain('must be from 1mb to 512gb');

@@ -396,6 +396,8 @@ describe('two single nodes', () => {
     await west.cluster.launch(0);
     link.heal();
     await west.waitFor({ state: 'separated', connected_nodes: 1 });
+    // Until its own link is up, east may leave a write to the resync that west refuses.
+    await east.waitFor({ connected_nodes: 1 });
     await east.write(keysOf('new'), 'east');
     await west.waitForValue(keysOf('new'), 'east');
     await east.waitFor(SETTLED);

@@ -2,7 +2,8 @@
 // `getOrSet` calls. Its loader reports 'loading' and waits for the message 'finish'.
 import { connect } from '../../../dist/src/client/index.js';
 
-const client = connect(process.argv[2], { timeoutMs: 60_000 });
+// A node that is silent for `hedgeMs` counts as hung, and then each process runs its own loader.
+const client = connect(process.argv[2], { timeoutMs: 60_000, hedgeMs: 10_000 });
 let finish = () => {};
 
 function load() {
