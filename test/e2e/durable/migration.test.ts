@@ -76,7 +76,8 @@ describe('partition migration', () => {
     await a.stop('SIGKILL');
     const before = await migrated();
     const until = /0 % \| 0 of \d+/;
-    expect((await orlop(['cluster', 'watch', '--url', b.url], { until })).stdout).toMatch(until);
+    const watch = await orlop(['cluster', 'watch', '--url', b.url], { until });
+    expect(watch.stdout, watch.stderr).toMatch(until);
     await cluster.launch(0, seed, [...persistentFlags, '--port', String(a.port)]);
     // The low rate was only needed to interrupt the migration.
     await orlop(['cluster', 'set-rate', '32mb', '--url', b.url]);
