@@ -1,4 +1,5 @@
 /** Parses and formats durations such as `250ms`, `10s` and `7d`. */
+import { consistsOf, DIGITS, skipCharacters } from './characters.js';
 import { InputError } from './errors.js';
 
 export const MS_PER_S = 1000;
@@ -18,13 +19,16 @@ const UNITS: Readonly<Record<string, number>> = {
   w: 7 * DAY_MS,
 };
 
-const DURATION = /^(\d+(?:\.\d+)?)\s*([a-z]*)$/;
+const DECIMAL = `${DIGITS}.`;
 
 /** Parses a duration to milliseconds; a bare number is milliseconds. Throws `InputError`. */
 export function parseDuration(text: string | number): number {
-  const [, count, unit = ''] = DURATION.exec(String(text).trim().toLowerCase()) ?? [];
+  const clean = String(text).trim().toLowerCase();
+  const count = clean.slice(0, skipCharacters(clean, DECIMAL));
+  const unit = clean.slice(count.length).trimStart();
+  const isNumber = count !== '' && !count.startsWith('.') && !count.endsWith('.');
   const durationMs = Math.round(Number(count) * (UNITS[unit] ?? Number.NaN));
-  if (Number.isSafeInteger(durationMs)) return durationMs;
+  if (isNumber && Number.isSafeInteger(durationMs)) return durationMs;
   throw new InputError(`"${text}" is not a duration: expected a value like 250ms, 10s, 5m, 2h, 7d`);
 }
 
@@ -34,7 +38,7 @@ export function parseDuration(text: string | number): number {
  */
 export function parseDurationWithUnit(text: string): number {
   const bare = text.trim();
-  if (/^[\d.]+$/.test(bare) && Number(bare) > 0) {
+  if (consistsOf(bare, DECIMAL) && Number(bare) > 0) {
     throw new InputError(`the duration "${bare}" needs a unit, such as ${bare}s or ${bare}ms`);
   }
   return parseDuration(text);

@@ -3,6 +3,7 @@
  * returns the command's result, or throws the error for its status.
  */
 
+import { consistsOf, DIGITS } from '../base/characters.js';
 import { prefixLength } from '../base/databases.js';
 import type { FailedCondition } from './apiTypes.js';
 import { copyBytes, u16At } from './bytes.js';
@@ -41,7 +42,8 @@ export function readApplied(response: ResponseReader): boolean {
 export function readBigCounter(response: ResponseReader): bigint | undefined {
   if (!readExists(response)) return undefined;
   const text = readText(response.bytes, response.bodyAt, response.bodyEnd);
-  if (!/^-?\d+$/.test(text)) throw new ProtocolError('the INCR response is not an integer');
+  if (!consistsOf(text.startsWith('-') ? text.slice(1) : text, DIGITS))
+    throw new ProtocolError('the INCR response is not an integer');
   return BigInt(text);
 }
 

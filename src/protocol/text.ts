@@ -6,6 +6,7 @@
  * Strings with a lone surrogate are rejected. UTF-8 cannot represent one, and replacing it with
  * U+FFFD would make distinct keys collide.
  */
+import { isWellFormed } from '../base/characters.js';
 import { copyBytes, isShared } from './bytes.js';
 import { InvalidArgumentError } from './errors.js';
 
@@ -32,11 +33,9 @@ const SHORT_READ = node === undefined ? 64 : 12;
 const encoder = new TextEncoder();
 const decoder = new TextDecoder('utf-8', { ignoreBOM: true });
 
-const LONE_SURROGATE = /\p{Surrogate}/u;
-
 /** Throws `InvalidArgumentError` if `text` contains a lone surrogate. */
 export function requireWellFormed(text: string): void {
-  if (LONE_SURROGATE.test(text)) {
+  if (!isWellFormed(text)) {
     throw new InvalidArgumentError(
       'the string contains a lone surrogate, which UTF-8 cannot encode: pass a Uint8Array ' +
         'instead',

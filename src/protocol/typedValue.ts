@@ -4,6 +4,7 @@
  *
  *   name length u8 | name, printable ASCII | data
  */
+import { consistsOf, WORD_CHARACTERS } from '../base/characters.js';
 import { InvalidArgumentError, ProtocolError } from './errors.js';
 import { readText, textBytes } from './text.js';
 import { ENCODING_GZIP, ENCODING_MASK } from './wire.js';
@@ -27,7 +28,10 @@ export interface StoredValue {
 }
 
 /** Safe as a parameter of a media type, without quotes. */
-const TYPE_NAME = /^[\w.+-]{1,255}$/;
+const TYPE_NAME_CHARACTERS = `${WORD_CHARACTERS}.+-`;
+
+const isTypeName = (name: string): boolean =>
+  name.length <= 255 && consistsOf(name, TYPE_NAME_CHARACTERS);
 
 function hasTypeName(encoding: ValueEncoding): boolean {
   return encoding === 'protobuf' || encoding === 'custom';
@@ -42,7 +46,7 @@ export function toStoredValue({ encoding, data, typeName = '' }: TypedValue): St
     if (typeName === '') return { value: data, encoding: code };
     throw new InvalidArgumentError('only protobuf and custom values have a type name');
   }
-  if (typeof typeName !== 'string' || !TYPE_NAME.test(typeName)) {
+  if (typeof typeName !== 'string' || !isTypeName(typeName)) {
     throw new InvalidArgumentError(
       `a ${encoding} value needs a type name of 1 to 255 letters, digits, "_", ".", "+" or "-"`,
     );
@@ -64,7 +68,7 @@ export function toTypedValue({ value, encoding: code }: StoredValue): TypedValue
   if (!hasTypeName(encoding)) return { encoding, data: value };
   const dataAt = 1 + (value[0] ?? 0);
   const typeName = dataAt <= value.length ? readText(value, 1, dataAt) : '';
-  if (!TYPE_NAME.test(typeName)) throw new ProtocolError(`the ${encoding} value has no type name`);
+  if (!isTypeName(typeName)) throw new ProtocolError(`the ${encoding} value has no type name`);
   return { encoding, typeName, data: value.subarray(dataAt) };
 }
 

@@ -7,6 +7,7 @@
  * Built-in types are recognized by name, not with `instanceof`, because test runners such as Jest
  * create values in several realms.
  */
+import { consistsOf, DIGITS, isWellFormed, WORD_CHARACTERS } from '../base/characters.js';
 import { messageOf } from '../base/errors.js';
 import { isBuffer } from './bytes.js';
 import { InvalidArgumentError } from './errors.js';
@@ -22,9 +23,11 @@ const MAX_SPARSE_LENGTH = 2 ** 20;
 const SHOWN_STEPS = 20;
 
 /** UTF-8 cannot encode a lone surrogate, and msgpackr may drop a leading byte order mark. */
-const NEEDS_ESCAPING = /^\ufeff|\p{Surrogate}/u;
+const needsEscaping = (text: string): boolean =>
+  text.charCodeAt(0) === 0xfeff || !isWellFormed(text);
 
-const IDENTIFIER = /^[A-Za-z_$][\w$]*$/;
+const isIdentifier = (name: string): boolean =>
+  consistsOf(name, `${WORD_CHARACTERS}$`) && !DIGITS.includes(name.charAt(0));
 
 type ViewClass = new (buffer: ArrayBuffer) => ArrayBufferView;
 
@@ -50,7 +53,7 @@ type Step = string | number | { readonly of: 'keys' | 'values'; readonly index: 
 
 function formatStep(step: Step): string {
   if (typeof step === 'object') return `.${step.of}()[${step.index}]`;
-  const isName = typeof step === 'string' && IDENTIFIER.test(step);
+  const isName = typeof step === 'string' && isIdentifier(step);
   return isName ? `.${step}` : `[${JSON.stringify(step)}]`;
 }
 
@@ -104,7 +107,7 @@ class Traversal {
   copy(value: unknown, useToJson = true): unknown {
     if (this.#isJson) checkJsonType(value);
     if (typeof value === 'string') {
-      return NEEDS_ESCAPING.test(value) && !this.#isJson ? new EscapedString(value) : value;
+      return needsEscaping(value) && !this.#isJson ? new EscapedString(value) : value;
     }
     if (typeof value === 'function' || typeof value === 'symbol') {
       throw new TypeError(`it is a ${typeof value}`);
@@ -183,7 +186,7 @@ class Traversal {
   #copyObject(object: object): unknown {
     const keys = Object.keys(object);
     // msgpackr renames `__proto__` when decoding.
-    if (keys.some((key) => key === '__proto__' || NEEDS_ESCAPING.test(key))) {
+    if (keys.some((key) => key === '__proto__' || needsEscaping(key))) {
       const entries = keys.map((key) => [this.copy(key), this.#copyProperty(object, key)] as const);
       return this.#isJson ? Object.fromEntries(entries) : new ObjectEntries(entries);
     }
@@ -203,7 +206,7 @@ class Traversal {
 }
 
 function copyRegExp({ source, flags }: RegExp): RegExp {
-  if (!NEEDS_ESCAPING.test(source)) return new RegExp(source, flags);
+  if (!needsEscaping(source)) return new RegExp(source, flags);
   throw new TypeError('its pattern has a lone surrogate or a byte order mark; use a \\u escape');
 }
 

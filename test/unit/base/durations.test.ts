@@ -25,12 +25,21 @@ describe('parseDuration', () => {
     expect(parseDuration(text)).toBe(durationMs);
   });
 
-  it.each(['', 's', '-1s', '10 years', '1e3', 'soon', '1constructor', Number.NaN])(
-    'rejects %s',
-    (text) => {
-      expect(() => parseDuration(text)).toThrow(InputError);
-    },
-  );
+  it.each([
+    '',
+    's',
+    '.5s',
+    '5.s',
+    '1.2.3s',
+    '-1s',
+    '10 years',
+    '1e3',
+    'soon',
+    '1constructor',
+    Number.NaN,
+  ])('rejects %s', (text) => {
+    expect(() => parseDuration(text)).toThrow(InputError);
+  });
 });
 
 describe('parseDurationWithUnit', () => {
