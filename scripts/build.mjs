@@ -123,12 +123,34 @@ function javascriptTarget() {
   };
 }
 
+/**
+ * TypeScript lets CommonJS import only CommonJS declarations. Returns such copies of those that the
+ * entry points with a `require` form can reach.
+ */
+function commonJsDeclarations(declarations) {
+  const copies = new Map();
+  const copy = (path) => {
+    const target = path.replace(/\.ts$/, '.cts');
+    if (copies.has(target)) return;
+    const imports = /((?:from |import\()['"])(\.[^'"]+)\.js/g;
+    const text = declarations.get(path);
+    copies.set(target, text.replace(imports, '$1$2.cjs'));
+    for (const [, , module] of text.matchAll(imports)) copy(join(dirname(path), `${module}.d.ts`));
+  };
+  for (const { types } of Object.values(readJson('package.json').exports)) {
+    if (types?.require !== undefined) copy(join(types.default));
+  }
+  return copies;
+}
+
 async function emitDeclarations(args) {
   const folder = mkdtempSync(join('build', 'declarations-'));
   try {
     await runNode([...args, '--outDir', folder]);
     const entryOf = (path) => [join('dist', relative(folder, path)), readFileSync(path, 'utf8')];
-    updateDist('.d.ts', new Map(filesUnder(folder).map(entryOf)));
+    const declarations = new Map(filesUnder(folder).map(entryOf));
+    updateDist('.d.ts', declarations);
+    updateDist('.d.cts', commonJsDeclarations(declarations));
   } finally {
     rmSync(folder, { recursive: true, force: true });
   }
@@ -141,7 +163,7 @@ function declarationsTarget() {
     name: 'declarations',
     args,
     inputs: [config, 'tsconfig.json', 'package.json', ...sourcesUnder(['src'])],
-    outputs: () => filesInDist('.d.ts'),
+    outputs: () => ['.d.ts', '.d.cts'].flatMap(filesInDist),
     build: () => emitDeclarations(args),
   };
 }

@@ -4,7 +4,7 @@
  */
 import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { builtinModules } from 'node:module';
-import { isAbsolute, join, resolve } from 'node:path';
+import { basename, isAbsolute, join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { build } from 'rolldown';
 import { esmExternalRequirePlugin } from 'rolldown/plugins';
@@ -93,6 +93,36 @@ async function convertWs() {
   });
 }
 
+/**
+ * Builds the entry points that `require` gets where it cannot load an ES module: in Jest, and
+ * before Node 20.19. They share their common code, and so the error classes.
+ */
+async function buildCommonJs() {
+  const { exports } = JSON.parse(readFileSync('package.json', 'utf8'));
+  const entries = Object.values(exports)
+    .filter((entry) => entry.require !== undefined)
+    .map((entry) => [
+      basename(entry.require.default, '.cjs'),
+      entry.default.replace(/^\.\/dist\/(.*)\.js$/, '$1.ts'),
+    ]);
+  await build({
+    input: Object.fromEntries(entries),
+    platform: 'node',
+    external: (specifier, importer) =>
+      importer !== undefined && !isAbsolute(specifier) && !/^(\.|\0)/.test(specifier),
+    checks: { bundlerTimings: false },
+    output: {
+      dir: join(OUT, 'commonjs'),
+      format: 'cjs',
+      exports: 'named',
+      entryFileNames: '[name].cjs',
+      chunkFileNames: 'shared/[name].cjs',
+      paths: { '#ws': 'ws' },
+      comments: false,
+    },
+  });
+}
+
 /** `scripts/licenses/` has the notices that a package is published without. */
 function licenseOf(folder) {
   const { name, version, license } = JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8'));
@@ -116,4 +146,4 @@ function writeLicenses(chunks) {
 
 rmSync(OUT, { recursive: true, force: true });
 writeLicenses((await Promise.all(Object.entries(PROGRAMS).map(bundle))).flat());
-await convertWs();
+await Promise.all([convertWs(), buildCommonJs()]);

@@ -27,6 +27,18 @@ export async function use(options: ClientOptions, handle: CacheHandle): Promise<
 }
 `;
 
+/** Under `node16`, this is an error unless the declarations are CommonJS too. */
+const REQUIRING_PROGRAM = `
+import { connect } from 'orlop/client';
+import { createCache } from 'orlop/embedded';
+import { KeyvOrlop } from 'orlop/keyv';
+
+export const store = new KeyvOrlop(connect('ws://127.0.0.1:7700'));
+// @ts-expect-error: a key is no boolean
+createCache().get(true);
+`;
+const PROGRAM_FILES = ['program.ts', 'required.cts'];
+
 /** Checking the compiler's own declarations, and those of other packages, takes half the time. */
 const NEEDED_TYPES = '--skipDefaultLibCheck --types node';
 
@@ -84,12 +96,35 @@ describe('the package', () => {
     const { exports } = JSON.parse(readFileSync(packageFile('package.json'), 'utf8'));
     const names = Object.keys(exports).filter((name) => name !== './package.json');
     expect(names).toEqual(expect.arrayContaining(['.', './server', './client', './embedded']));
-    for (const name of names)
-      expect(readFileSync(packageFile(exports[name].types), 'utf8')).toContain('export');
+    for (const name of names) {
+      const { types } = exports[name];
+      for (const path of name === './server' ? [types] : [types.default, types.require])
+        expect(readFileSync(packageFile(path), 'utf8')).toContain('export');
+    }
+  });
+
+  it('has the same exports for require as for import, without require(esm)', () => {
+    const { stdout, stderr } = runModule(`
+      import assert from 'node:assert';
+      import { createRequire } from 'node:module';
+      const require = createRequire(process.cwd() + '/');
+      const { './server': _, './package.json': __, ...entries } = require('./package.json').exports;
+      for (const [name, entry] of Object.entries(entries)) {
+        const imported = await import('orlop' + name.slice(1));
+        assert.deepEqual(Object.keys(require(entry.require.default)).sort(), Object.keys(imported));
+        // Where require loads ES modules, a program that uses both has one copy of each class.
+        if (process.features.require_module)
+          for (const [key, value] of Object.entries(imported))
+            assert.equal(require('orlop' + name.slice(1))[key], value);
+      }
+      const [client, embedded] = ['./client', './embedded'].map((name) => entries[name].require);
+      console.log(require(client.default).OrlopError === require(embedded.default).OrlopError);
+    `);
+    expect([stderr, stdout]).toEqual(['', 'true\n']);
   });
 
   it.each([
-    ['ES modules', '--exactOptionalPropertyTypes --module nodenext'],
+    ['ES modules', '--exactOptionalPropertyTypes --module node16'],
     ['CommonJS', '--esModuleInterop --module commonjs --moduleResolution node10'],
   ])(
     'has types that compile in strict mode (%s)',
@@ -100,10 +135,11 @@ describe('the package', () => {
       const type = kind === 'CommonJS' ? 'commonjs' : 'module';
       writeFileSync(join(folder, 'package.json'), JSON.stringify({ type }));
       writeFileSync(join(folder, 'program.ts'), PROGRAM);
+      writeFileSync(join(folder, 'required.cts'), REQUIRING_PROGRAM);
       const compiler = packageFile('node_modules', 'typescript', 'bin', 'tsc');
       const flags = `--noEmit --strict ${NEEDED_TYPES} --target es2022 ${modules}`;
       const typeRoots = packageFile('node_modules', '@types');
-      const args = [compiler, ...flags.split(' '), '--typeRoots', typeRoots, 'program.ts'];
+      const args = [compiler, ...flags.split(' '), '--typeRoots', typeRoots, ...PROGRAM_FILES];
       const { stdout, status } = spawnSync(process.execPath, args, {
         cwd: folder,
         encoding: 'utf8',
