@@ -8,7 +8,7 @@ import { DATABASE_RULE, maskOf } from '../base/databases.js';
 import type { Runtime } from '../base/runtime.js';
 import { sleep } from '../base/timers.js';
 import type { ClusterNode } from '../cluster/clusterNode.js';
-import { splitAddress } from '../cluster/discovery/discovery.js';
+import { normalizeAddress, splitAddress } from '../cluster/discovery/discovery.js';
 import { isPresent } from '../cluster/membership/member.js';
 import { ignoredSettings } from '../cluster/metadata/bootstrap.js';
 import { recoveredTopology } from '../cluster/metadata/forcedRecovery.js';
@@ -246,9 +246,16 @@ export class ClusterAdmin {
   /** Asks the node at `address` to dissolve its one-node cluster and join this one. */
   async #addNode(address: string, discardStrongKeys = false): Promise<ChangeResult> {
     if (splitAddress(address) === undefined) throw badRequest(NODE_CHANGES);
-    const { joinService } = this.#deps.node;
-    requireConsent(address, await joinService.addNode(address, discardStrongKeys));
-    return pending(`the node at ${address} is joining`);
+    const { node } = this.#deps;
+    const before = node.view.topology;
+    requireConsent(address, await node.joinService.addNode(address, discardStrongKeys));
+    // A member consents too, and the address need not be the one that it advertises.
+    const [stats] = (await fetchNodeStats(node, [`@${normalizeAddress(address)}`])).values();
+    const member = before?.target.members.find((it) => it.instanceId === stats?.instanceId);
+    if (before === undefined || member === undefined)
+      return pending(`the node at ${address} is joining`);
+    const message = `${member.id} is a member already`;
+    return resultOf({ kind: 'committed', topology: before }, { message });
   }
 
   #replace(id: string, by: string): Promise<ChangeResult> {
@@ -296,7 +303,10 @@ export class ClusterAdmin {
   async #decommission(id: string) {
     const { view, decommission, rpc } = this.#deps.node;
     if (id !== view.self) return rpc.call(id, 'leave', null);
-    return { refusal: decommission.start() ?? '', waitsFor: decommission.waitsFor };
+    return {
+      refusal: decommission.start({ isFinal: true }) ?? '',
+      waitsFor: decommission.waitsFor,
+    };
   }
 
   /** Removes the lost majority without its votes. */

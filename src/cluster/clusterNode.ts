@@ -331,7 +331,7 @@ function createDecommission(
     isRaftVoter: () => strong?.isVoter === true,
   });
   rpc.serve('leave', () => ({
-    refusal: decommission.start() ?? '',
+    refusal: decommission.start({ isFinal: true }) ?? '',
     waitsFor: decommission.waitsFor,
   }));
   return decommission;

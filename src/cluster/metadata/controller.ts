@@ -38,6 +38,7 @@ import {
   preferredOf,
   rankOf,
 } from './bootstrapStatus.js';
+import { DEPARTED_REASON, Departures, type DeparturesDeps } from './departures.js';
 import type { JoinCheck } from './joinCheck.js';
 import { MetadataService, type MetadataServiceDeps } from './metadataService.js';
 import {
@@ -54,6 +55,7 @@ import { Successors } from './successors.js';
 
 export interface ControllerDeps
   extends Runtime,
+    Pick<DeparturesDeps, 'disk'>,
     Pick<MetadataServiceDeps, 'store' | 'onTopology' | 'onRejected' | 'onFailure'> {
   readonly gossip: Gossip;
   /** `HOST:PORT` for clients, if it differs from the address in gossip. */
@@ -131,6 +133,7 @@ export function decodeAnnouncement(bytes: Uint8Array) {
 /** A running metadata service and its reconcile loop. */
 export class Controller {
   readonly metadata: MetadataService;
+  readonly departures: Departures;
   readonly #deps: ControllerDeps;
   /** Its `self` is set once this node has found itself among the seeds. */
   #bootstrap: Bootstrap;
@@ -177,15 +180,21 @@ export class Controller {
       cluster = topology.cluster;
       if (topology.target.members.length > 1) this.#firstPeersMs ??= deps.clock.monotonicMs();
       this.#wasConfirmed ||= !this.#isUnconfirmed;
+      // A node that crashed just before its removal may have been made an owner again.
+      const isOwner = (memberOf(topology.target, gossip.self.id)?.weight ?? 0) > 0;
+      if (isOwner && topology.target.members.length > 1 && this.metadata.isMember)
+        this.departures.setHasLeft(false);
       this.#successors.onTopology(topology, deps.clock.monotonicMs());
       gossip.publishState(RPC_TOPICS.metadata, topology.version, encodeAnnouncement(topology));
       deps.onTopology(topology);
       this.reconcileSoon();
     };
     const peers = (): string[] => this.#joinPeers();
-    const mayAdmit = (): boolean => !this.#isUnconfirmed && !deps.joinCheck?.isRunning;
+    const mayAdmit = (id: string): boolean =>
+      !this.#isUnconfirmed && !deps.joinCheck?.isRunning && !this.departures.isListed(id);
     const serviceDeps = { ...deps, rpc: gossip.rpc, peers, mayAdmit, onTopology };
     this.metadata = new MetadataService(serviceDeps, withDurable(selfOf(deps), deps), bootstrap);
+    this.departures = new Departures(deps);
     this.#exchange = new StatusExchange({
       gossip,
       random,
@@ -394,7 +403,8 @@ export class Controller {
   /** The nodes to ask for admission. They are of one cluster, because two could both agree. */
   #joinPeers(): string[] {
     const { topology, isDissolved, joinTargets } = this.metadata;
-    if (this.#joiningSuspended || this.#deps.isNameDisputed?.()) return [];
+    if (this.#joiningSuspended || this.departures.hasLeft) return [];
+    if (this.#deps.isNameDisputed?.()) return [];
     if (topology !== undefined && !isDissolved) return peersOf(this.#deps.gossip);
     const statuses = this.#exchange.current;
     const targets = statuses.filter(({ id }) => joinTargets.includes(id));
@@ -470,7 +480,7 @@ export class Controller {
 
   #tickWithoutCluster(): void {
     const state = this.#gate.tick(this.#bootstrap, this.#ownStatus());
-    const reason = this.#refusal || state.reason;
+    const reason = this.departures.hasLeft ? DEPARTED_REASON : this.#refusal || state.reason;
     const isNew = reason !== this.#gateReason;
     this.#gateReason = reason;
     this.metadata.setDiscoveredVoters(state.voters);
@@ -525,7 +535,8 @@ export class Controller {
 
   /** For operators: why this node has no cluster, or has not joined the one that it should. */
   get waitReason(): string | undefined {
-    const { topology, isDissolved, joinTargets } = this.metadata;
+    const { topology, isDissolved, isMember, joinTargets } = this.metadata;
+    if (this.departures.hasLeft && (isDissolved || !isMember)) return DEPARTED_REASON;
     if (isDissolved) {
       return (
         `waiting for the cluster of ${joinTargets[0]} to admit this node; if that cluster is ` +

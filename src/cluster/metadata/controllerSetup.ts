@@ -9,9 +9,9 @@ import type { Logger } from '../../base/logger.js';
 import { systemRandom } from '../../base/random.js';
 import type { Runtime } from '../../base/runtime.js';
 import type { Config } from '../../config/config.js';
-import { encryptedDevice } from '../../persistence/disk/device.js';
+import { encryptedDevice, systemDevice } from '../../persistence/disk/device.js';
 import { DataKeys } from '../../persistence/disk/encryption.js';
-import { writeBehindDevice } from '../../persistence/disk/writeBehind.js';
+import { failFastDevice, writeBehindDevice } from '../../persistence/disk/writeBehind.js';
 import type { Bootstrap } from '../../topology/bootstrap.js';
 import { membersOf, type Topology } from '../../topology/topology.js';
 import { clusterVersionOf } from '../../topology/versions.js';
@@ -89,6 +89,12 @@ function storeFor({ dataDir, dataKeys = [], onDiskFull }: Config): HardStateStor
   if (dataDir === undefined) return volatileStore;
   const device = writeBehindDevice(encryptedDevice(new DataKeys(dataKeys)));
   return stateFile(device, dataDir, systemRandom, onDiskFull === 'continue');
+}
+
+function diskOf({ dataDir }: Config): ControllerDeps['disk'] {
+  return dataDir === undefined
+    ? undefined
+    : { device: failFastDevice(systemDevice), folder: dataDir };
 }
 
 function logTopology(topology: Topology, self: string, log: Logger): void {
@@ -180,6 +186,7 @@ export function setUpController(deps: ControllerSetupDeps): Controller {
         clientAddress: advertisedClientAddress(config.cluster, gossip.self),
         bootstrap: configuredBootstrap(deps),
         store: deps.hardStateStore ?? storeFor(config),
+        disk: deps.hardStateStore === undefined ? diskOf(config) : undefined,
         policy: { replaceAfterMs, hasLostState: deps.hasLostState, isReadOnly: deps.isReadOnly },
         onTopology: (topology) => {
           logTopology(topology, gossip.self.id, log);

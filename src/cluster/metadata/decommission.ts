@@ -4,8 +4,8 @@
  * serving, because the new owners wait for it and need its latest writes. If it crashes in between,
  * it comes back as a standby.
  *
- * A decommissioning node sends no join requests. Decommissioning is cancelled if the other members
- * leave first or cannot take over its data.
+ * A decommissioning node sends no join requests, and after a restart neither (`departures.ts`).
+ * Decommissioning is cancelled if the other members leave first or cannot take over its data.
  */
 
 import type { Logger } from '../../base/logger.js';
@@ -15,6 +15,7 @@ import { type Change, validateChange } from '../../topology/change.js';
 import { type Member, memberOf, type Topology } from '../../topology/topology.js';
 import type { ClusterView } from '../../topology/view.js';
 import type { Controller } from './controller.js';
+import type { Departures } from './departures.js';
 import type { MetadataService } from './metadataService.js';
 
 const POLL_MS = 500;
@@ -25,6 +26,7 @@ export interface DecommissionDeps {
   readonly view: ClusterView;
   readonly controller: Pick<Controller, 'suspendJoining' | 'resumeJoining'> & {
     readonly metadata: Pick<MetadataService, 'propose'>;
+    readonly departures?: Pick<Departures, 'setHasLeft'>;
   };
   readonly timers: Timers;
   readonly log?: Logger;
@@ -45,6 +47,7 @@ export class Decommission {
   /** Set while decommissioning is in progress. */
   #timer: Timer | undefined;
   #waitsFor: string | undefined;
+  #isFinal = false;
   readonly #finished = withResolvers<void>();
 
   constructor(deps: DecommissionDeps) {
@@ -61,8 +64,12 @@ export class Decommission {
     return this.#waitsFor;
   }
 
-  /** Starts decommissioning, or returns the reason why the node cannot leave. */
-  start(): string | undefined {
+  /**
+   * Starts decommissioning, or returns the reason why the node cannot leave. Without `isFinal`, the
+   * node joins again at its next start, as a pod must after a scale-up.
+   */
+  start({ isFinal = false } = {}): string | undefined {
+    this.#isFinal = isFinal;
     const rejection = this.#rejection;
     if (rejection !== undefined || this.started) return rejection;
     const { view, controller, timers } = this.#deps;
@@ -90,15 +97,20 @@ export class Decommission {
       this.#timer?.cancel();
       this.#timer = undefined;
       controller.resumeJoining();
+      controller.departures?.setHasLeft(false);
     } else if (view.memberOf(self) === undefined) {
       this.#timer?.cancel();
+      controller.departures?.setHasLeft(this.#isFinal);
       timers.after(LINGER_MS, () => this.#finished.resolve());
     } else {
       const step = this.#nextStep(topology);
       const waitsFor = typeof step === 'string' ? step : 'a majority to accept the next step';
       this.#waitsFor = waitsFor;
       if (waitsFor !== before) log?.info({ waitsFor }, 'decommissioning is waiting');
-      if (typeof step !== 'string') controller.metadata.propose(step);
+      if (typeof step === 'string') return;
+      // First, because the node may crash before it learns of its removal.
+      if (step.kind === 'remove') controller.departures?.setHasLeft(this.#isFinal);
+      controller.metadata.propose(step);
     }
   }
 

@@ -24,7 +24,7 @@ import { MAX_JOIN_TARGETS } from './hardState.js';
 export interface JoinServiceDeps {
   readonly rpc: AdminRpc;
   readonly view: ClusterView;
-  readonly controller: Pick<Controller, 'metadata' | 'dissolve' | 'requireEmpty'>;
+  readonly controller: Pick<Controller, 'metadata' | 'departures' | 'dissolve' | 'requireEmpty'>;
   readonly holdsStrongKeys?: (() => boolean) | undefined;
   readonly discovery: Discovery;
   /** This node's gossip address. */
@@ -87,7 +87,10 @@ export class JoinService {
     const { controller } = this.#deps;
     const hosts = parseTargets(request.hosts);
     if (hosts.length === 0) return 'the request lists no members to join';
-    if (request.cluster === this.#cluster && this.#cluster !== '') return '';
+    if (request.cluster === this.#cluster && this.#cluster !== '') {
+      if (!controller.metadata.isMember) this.#join(hosts);
+      return '';
+    }
     const refusal = this.#refusalOf(request, hosts);
     if (refusal !== '') return refusal;
     if (controller.metadata.isDissolved) {
@@ -106,6 +109,7 @@ export class JoinService {
 
   #join(hosts: readonly string[]): void {
     const { controller, discovery } = this.#deps;
+    controller.departures.setHasLeft(false);
     discovery.add(hosts.filter((host) => host.startsWith('@')).map((host) => host.slice(1)));
     if (controller.metadata.isAlone) controller.dissolve(hosts);
   }

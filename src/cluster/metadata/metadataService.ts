@@ -49,8 +49,8 @@ export interface MetadataServiceDeps extends Pick<Runtime, 'clock' | 'timers' | 
   readonly store: HardStateStore;
   /** Ids or addresses of the nodes to send join requests to. */
   readonly peers: () => readonly string[];
-  /** Whether this node may propose to admit others now. Default: always. */
-  readonly mayAdmit?: () => boolean;
+  /** Whether this node may propose to admit node `id` now. Default: always. */
+  readonly mayAdmit?: (id: string) => boolean;
   readonly onTopology: (topology: Topology) => void;
   readonly onRejected: (change: Change, reason: string) => void;
   /**
@@ -140,7 +140,7 @@ export class MetadataService {
     rpc.serve(RPC_TOPICS.metadata, (id, body, reply) => {
       const message = tryDecodeMessage(body);
       if (message === undefined) return;
-      if (message.kind === 'join' && !this.isDissolved && mayAdmit?.() === false) return;
+      if (message.kind === 'join' && !this.isDissolved && mayAdmit?.(id) === false) return;
       this.#enqueue({ event: { kind: 'message', from: id, message }, requester: { id, reply } });
     });
     if (this.#hasPendingWork()) this.#retry();

@@ -1,4 +1,5 @@
 import { describe, expect, test } from 'vitest';
+import { volatileStore } from '../../../../src/cluster/metadata/stateFile.js';
 import { addressOf } from '../../../sim/memberNode.js';
 import {
   type MetadataNode,
@@ -51,6 +52,30 @@ describe('a decommissioning node', () => {
     nodes[3]?.decommission.start();
     world.run(40_000);
     expect(seen).toEqual(['n1 n2 n3 n4*0, moving', 'n1 n2 n3 n4*0', 'n1 n2 n3']);
+  });
+
+  test('stays out after a restart without its state, until it is added', async () => {
+    const { world, hosts, nodes } = cluster(5);
+    const join = hosts.map(addressOf);
+    for (const node of nodes.slice(3)) node.decommission.start({ isFinal: true });
+    nodes[2]?.decommission.start();
+    world.run(60_000);
+    expect(membersOf(nodes[0])).toBe('n1 n2');
+    const restarted = hosts.slice(2).map((host, n) => {
+      host.crash(false);
+      // The last one has no seeds, and so forms a cluster of its own, which the others find.
+      return startMetadataNode(host, { store: volatileStore, ...(n < 2 && { join }) });
+    });
+    world.run(60_000);
+    expect(membersOf(nodes[0])).toBe('n1 n2 n3');
+    for (const { controller } of restarted.slice(1))
+      expect(controller.waitReason).toMatch(/was decommissioned/);
+    for (const { host } of restarted.slice(1)) void nodes[0].joinService.addNode(addressOf(host));
+    for (let second = 0; second < 30; second++) {
+      world.run(1_000);
+      await Promise.resolve();
+    }
+    expect(membersOf(nodes[0])).toBe('n1 n2 n3 n4 n5');
   });
 
   test('keeps its partitions while an owner that stays is recovering', () => {
