@@ -10,7 +10,7 @@ import {
 import { connect as connectTcp } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { gzipSync } from 'node:zlib';
-import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
+import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { GrpcClient, methodOf } from './support/grpcClient.js';
 import { keyOf } from './support/security.js';
 import { startServer, type TestServer } from './support/server.js';
@@ -239,21 +239,71 @@ describe('clients that do not read', () => {
     const stream = request('Cache/Pipeline');
     stream.write(Buffer.concat([...Array(40).fill(get), increment]));
     const padded = message('Cache/Pipeline', { get: { key: Buffer.alloc(8000, 1) } });
-    expect(await writeUntilBlocked(stream, padded, 8 * MIB)).toBeLessThan(2 * MIB);
+    expect(await writeUntilBlocked(stream, padded, 8 * MIB)).toBeLessThan(3 * MIB);
     expect(await counterOf(key)).toBe(0);
     const { bytes, code } = await drain(stream.end());
     expect([Math.floor(bytes / MIB), code]).toEqual([40, '0']);
     expect(await counterOf(key)).toBe(1);
   });
 
+  test('a pipeline keeps a whole window of small frames until it reads again', async () => {
+    const key = Buffer.from('window');
+    const stream = request('Cache/Pipeline');
+    stream.write(Buffer.concat(Array(4).fill(message('Cache/Pipeline', { get: { key: BIG } }))));
+    // Each message gets a frame of its own, as from grpc-go.
+    const increment = message('Cache/Pipeline', { increment: { key } });
+    for (let n = 0; n < 30_000; n++) await new Promise((done) => stream.write(increment, done));
+    expect((await drain(stream.end())).code).toBe('0');
+    expect(await counterOf(key)).toBe(30_000);
+  });
+
   test('reflection stops reading', async () => {
     const listServices = frame(Buffer.of(0x3a, 0));
     const chunk = Buffer.concat(Array(1000).fill(listServices));
-    expect(await writeUntilBlocked(request(REFLECTION), chunk, MIB)).toBeLessThan(MIB / 2);
+    expect(await writeUntilBlocked(request(REFLECTION), chunk, 4 * MIB)).toBeLessThan(2 * MIB);
   });
 });
 
+test('a client may upload 1 MiB in a round trip, not the 64 KiB of RFC 9113', async () => {
+  const session = open();
+  await drain(request('Cache/Get', {}, session).end(message('Cache/Get', { key: BIG })));
+  expect(session.remoteSettings.initialWindowSize).toBe(MIB);
+  expect(session.state.remoteWindowSize).toBeGreaterThan(4 * MIB);
+});
+
 describe('deadlines and cancellation', () => {
+  test('more resets than the 1000 of nghttp2 1.61 fail no other call of grpc-js 1.14', async () => {
+    const client = new GrpcClient(`127.0.0.1:${server.grpcPort}`, AUTHORIZATION);
+    onTestFinished(() => client.close());
+    const key = Buffer.from('resets');
+    const roundTrip = (stream: ReturnType<GrpcClient['pipeline']>) => {
+      stream.write({ get: { key } });
+      return once(stream, 'data');
+    };
+    const pipeline = client.pipeline();
+    await roundTrip(pipeline);
+    for (let round = 0; round < 15; round++) {
+      const streams = Array.from({ length: 100 }, () => client.pipeline().on('error', ignore));
+      await Promise.all(streams.map(roundTrip));
+      for (const stream of streams) stream.cancel();
+      await client.call('Cache/Increment', { key });
+    }
+    await roundTrip(pipeline);
+    pipeline.end();
+    expect(await counterOf(key)).toBe(15);
+  });
+
+  test('a flood of resets ends its connection', async () => {
+    const socket = connectTcp(server.grpcPort, '127.0.0.1').on('error', ignore).resume();
+    const settings = Buffer.of(0, 0, 0, 4, 0, 0, 0, 0, 0);
+    // GET http://a/ on stream 1, which is refused.
+    const headers = Buffer.of(0, 0, 6, 1, 5, 0, 0, 0, 1, 0x82, 0x86, 0x84, 1, 1, 0x61);
+    const reset = Buffer.of(0, 0, 4, 3, 0, 0, 0, 0, 1, 0, 0, 0, constants.NGHTTP2_CANCEL);
+    const flood = Buffer.alloc(100_000 * reset.length, reset);
+    socket.write(Buffer.concat([Buffer.from(PREFACE), settings, headers, flood]));
+    await new Promise((resolve) => socket.once('close', resolve));
+  });
+
   test.each(['cancelled', 'expired'])(
     'a call that is %s drops what has not started',
     async (how) => {

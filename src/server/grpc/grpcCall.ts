@@ -20,6 +20,7 @@ import type { ProtocolHost } from '../ports/protocolServer.js';
 import { grpcStatusOf, toStatusError } from './grpcStatus.js';
 import { MessageFraming } from './messageFraming.js';
 import { requestOfPath } from './operationMessages.js';
+import { BLOCK_BYTES, RequestBacklog } from './requestBacklog.js';
 
 /** The connection of a call. */
 export interface CallOwner extends Pick<ClientConnection, 'label' | 'login'> {
@@ -47,6 +48,9 @@ export interface CallOptions {
 const CALL_BYTES = 8 * 1024;
 /** A pipeline's operations stop running while it has this much to send. */
 const MAX_UNSENT_BYTES = 1024 * 1024;
+
+/** A stream of requests that has this much unread continues in a `RequestBacklog`. */
+const MAX_UNREAD_BYTES = 64 * 1024;
 
 const OK = { code: Code.OK, details: '' };
 
@@ -151,9 +155,40 @@ export class GrpcCall {
       // A chunk of one byte can be a view that keeps 64 KiB of the socket's input alive.
       return push.call(stream, isFirst ? chunk : new Uint8Array(chunk));
     };
+    if (this.options.isDuplex) this.#deferUnread();
     if (stream.readableLength === 0) return;
     const early = stream.read() as Buffer;
     if (this.#receive(early)) stream.unshift(early);
+  }
+
+  /** Wraps `push` again, and `_read`, which would let the client send more during a backlog. */
+  #deferUnread(): void {
+    const stream = this.#stream;
+    const { push, _read: read } = stream;
+    const backlog = new RequestBacklog();
+    let hasEnded = false;
+    stream.push = (chunk: Buffer | null): boolean => {
+      const { memoryBytes } = backlog;
+      if (memoryBytes === 0 && (chunk === null || stream.readableLength < MAX_UNREAD_BYTES))
+        return push.call(stream, chunk);
+      if (chunk === null) hasEnded = true;
+      else if (!this.isClosed) {
+        backlog.add(chunk);
+        this.#charge(backlog.memoryBytes - memoryBytes);
+        if (!this.owner.hasRoomFor(0)) this.abort(CONNECTION_FULL);
+      }
+      return false;
+    };
+    stream._read = (size): void => {
+      for (let block = backlog.take(); block !== undefined; block = backlog.take()) {
+        this.#charge(-BLOCK_BYTES);
+        push.call(stream, block);
+        // An ended call drops its blocks, and a stream reads again only after it has got one.
+        if (!this.isClosed && !stream.writableEnded) return;
+      }
+      if (hasEnded) push.call(stream, null);
+      else read.call(stream, size);
+    };
   }
 
   #receive(chunk: Buffer): boolean {

@@ -37,9 +37,13 @@ import { CHECK_PERIOD_MS, GrpcConnection } from './grpcConnection.js';
 import { addReflection } from './reflection.js';
 import { loadSchema } from './schema.js';
 import { type CallLookup, ServiceBuilder } from './serviceBuilder.js';
+import { HAS_RESET_LIMITS, RESET_LIMITS, watchResets } from './streamResets.js';
 import { addStrongService } from './strongService.js';
 
 const MAX_CONCURRENT_CALLS = 128;
+/** What a client may send in one round trip. HTTP/2 starts with 64 KiB for both. */
+const CALL_WINDOW_BYTES = 1024 * 1024;
+const CONNECTION_WINDOW_BYTES = 8 * 1024 * 1024;
 /** The limit on a request of the health and reflection services. */
 const MAX_STANDARD_MESSAGE_BYTES = 4096;
 
@@ -71,6 +75,14 @@ function http2ServerOf(server: Server): Http2Server {
   return [...http2Servers.keys()][0] as Http2Server;
 }
 
+/** Nor has it options for these. They must be set before it creates its HTTP/2 server. */
+function configureHttp2(server: Server): void {
+  const { commonServerOptions } = server as unknown as { commonServerOptions: object };
+  Object.assign(commonServerOptions, RESET_LIMITS, {
+    settings: { maxConcurrentStreams: MAX_CONCURRENT_CALLS, initialWindowSize: CALL_WINDOW_BYTES },
+  });
+}
+
 class GrpcServer extends ConnectionSet implements ProtocolServer {
   readonly #host: ProtocolHost;
   readonly #injector: ConnectionInjector;
@@ -88,10 +100,10 @@ class GrpcServer extends ConnectionSet implements ProtocolServer {
     this.#host = host;
     const server = new Server({
       'grpc.enable_channelz': 0,
-      'grpc.max_concurrent_streams': MAX_CONCURRENT_CALLS,
       'grpc.max_receive_message_length': host.limits.maxFrameBytes,
       interceptors: [(method, next) => this.#intercept(method, next)],
     });
+    configureHttp2(server);
     this.#addServices(server);
     this.#injector = server.createConnectionInjector(ServerCredentials.createInsecure());
     this.#http2 = http2ServerOf(server);
@@ -126,14 +138,20 @@ class GrpcServer extends ConnectionSet implements ProtocolServer {
   }
 
   accept(accepted: ClientConnection): void {
+    const { socket } = accepted;
+    let retire: () => void = ignore;
     // The event is emitted during the injection, unless the client has chosen HTTP/1.1 by ALPN.
     const open = (session: ServerHttp2Session): void => {
       const connection = new GrpcConnection(this.#host, accepted, session);
-      this.add(connection, accepted.socket);
+      this.add(connection, socket);
+      retire = () => connection.close();
+      session.setLocalWindowSize(CONNECTION_WINDOW_BYTES);
       session.on('stream', (stream, headers) => this.#admit(connection, stream, headers));
     };
     this.#http2.on('session', open);
-    this.#injector.injectConnection(accepted.socket);
+    this.#injector.injectConnection(
+      HAS_RESET_LIMITS ? socket : watchResets(socket, this.#host.clock, () => retire()),
+    );
     this.#http2.off('session', open);
   }
 
