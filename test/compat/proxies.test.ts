@@ -131,13 +131,9 @@ backend http10
   expect(node.output().slice(logged.length)).not.toMatch(/connection|client|request|socket/i);
 });
 
-// Source: `proxy_pass` in the documentation of ngx_http_proxy_module.
-it.each([
-  ['keeps keys if proxy_pass has no URI', '', 'c//d'],
-  ['rewrites keys if proxy_pass has a URI, even a slash', '/', 'c/d'],
-])('nginx 1.22.1 %s', async (title, uri, storedKey) => {
+function startNginx(uri: string): Promise<number> {
   const temporary = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'];
-  const port = await startProxy(
+  return startProxy(
     ['nginx', '-e', 'stderr', '-c'],
     (proxyPort, folder) => `
 daemon off;
@@ -146,6 +142,9 @@ pid ${folder}/pid;
 events {}
 http {
   access_log off;
+  gzip on;
+  gzip_types application/json;
+  gzip_min_length 1;
   ${temporary.map((name) => `${name}_temp_path ${folder}/${name};`).join(' ')}
   server {
     listen ${HOST}:${proxyPort};
@@ -154,7 +153,28 @@ http {
 }
 `,
   );
+}
+
+// Source: `proxy_pass` in the documentation of ngx_http_proxy_module.
+it.each([
+  ['keeps keys if proxy_pass has no URI', '', 'c//d'],
+  ['rewrites keys if proxy_pass has a URI, even a slash', '/', 'c/d'],
+])('nginx 1.22.1 %s', async (title, uri, storedKey) => {
+  const port = await startNginx(uri);
   await fetch(`http://${HOST}:${port}/v1/keys/c%2F%2Fd`, { method: 'PUT', body: title });
   const stored = await fetch(`${node.httpUrl}/v1/keys/${encodeURIComponent(storedKey)}`);
   expect(await stored.text()).toBe(title);
+});
+
+it('nginx 1.22.1 weakens the tag of what it compresses, and If-Match takes that', async () => {
+  const url = `http://${HOST}:${await startNginx('')}/v1/keys/cart`;
+  const put = async (condition = {}): Promise<number> => {
+    const headers = { 'content-type': 'application/json', ...condition };
+    return (await fetch(url, { method: 'PUT', body: '["book"]', headers })).status;
+  };
+  await put();
+  const headers = { 'if-match': (await fetch(url)).headers.get('etag') ?? '' };
+  expect(headers['if-match']).toMatch(/^W\//);
+  expect((await fetch(url, { headers })).status).toBe(200);
+  expect([await put(headers), await put(headers)]).toEqual([204, 412]);
 });

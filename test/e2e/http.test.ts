@@ -166,6 +166,19 @@ describe.each(SLOW_SUITE_LISTENERS)('HTTP ($name)', ({ flags }) => {
     expect((await send(server, '/v1/keys/large')).body.equals(largest)).toBe(true);
   });
 
+  it.each([
+    [10_000_000_000, 'keep-alive'],
+    [8_000_000, 'close'],
+  ])('refuses a Content-Length of %d before its body, as nginx 1.22 does', async (bytes, mode) => {
+    const socket = connect(server.port, '127.0.0.1');
+    const headers = `host: localhost\r\nconnection: ${mode}\r\ncontent-length: ${bytes}`;
+    socket.write(`PUT /v1/keys/large HTTP/1.1\r\n${headers}\r\n\r\n`);
+    expect(String(await once(socket, 'data'))).toMatch(/^HTTP\/1.1 413 .*TOO_LARGE/s);
+    // A client that sends its body before it reads must not get a reset.
+    socket.end(Buffer.alloc(8_000_000));
+    expect(await once(socket, 'close')).toEqual([false]);
+  });
+
   it('expires values', async () => {
     await send(server, '/v1/keys/brief?ttl=10s', { method: 'PUT', body: 'x' });
     const ttlMs = Number((await send(server, '/v1/keys/brief')).headers['orlop-ttl-ms']);

@@ -20,7 +20,7 @@ function ifMatch(header: string): Condition {
   const etags = parseEtags(header);
   if (etags === undefined) throw badRequest('If-Match must be a list of quoted entity tags');
   if (etags.any) return { flags: FLAG_IF_PRESENT };
-  const [version, ...others] = etags.strong;
+  const [version, ...others] = etags.versions;
   if (others.length > 0) throw badRequest('If-Match on a write must specify a single version');
   if (version !== undefined) return { flags: FLAG_VERSION, version };
   throw new StatusError(STATUS.VERSION_MISMATCH, 'If-Match contains no valid version');

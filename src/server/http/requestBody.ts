@@ -1,13 +1,13 @@
 /**
  * Reads a request body: buffers or streams it if a handler wants it, and discards it otherwise.
  *
- * The body is always consumed before the reply is sent (a lingering close, as in nginx). If a
+ * The body is always consumed before the reply ends (a lingering close, as in nginx). If a
  * server replies and closes while the client is still sending, the TCP reset makes the client's
  * kernel drop the reply, and a rejection looks like a broken connection. After `LINGER_BYTES` of
- * unwanted body the reply is sent regardless.
+ * unwanted body the reply ends regardless.
  */
 
-/** Maximum bytes discarded before replying to a client that is still sending. */
+/** Maximum bytes discarded before ending the reply to a client that is still sending. */
 const LINGER_BYTES = 64 * 1024 * 1024;
 
 const EMPTY = new Uint8Array(0);

@@ -16,7 +16,7 @@ import {
 } from '../../protocol/wire.js';
 import { NOT_DECOMPRESSED } from '../operations/decompression.js';
 import { compressedRepresentationOf, representationOf } from './contentTypes.js';
-import { etagOf, matchesStrongly, matchesWeakly, parseEtags } from './etags.js';
+import { etagOf, matches, parseEtags } from './etags.js';
 import type { Reply } from './exchange.js';
 import type { KeyCall } from './keyCall.js';
 import { withoutTags } from './keyMeta.js';
@@ -111,7 +111,7 @@ function readReply({ exchange, deps }: KeyCall, response: ResponseReader): Reply
   if (response.status !== STATUS.OK) return failureReply(response.status, ifMatch !== '');
   const version = response.version() ?? 0n;
   const required = ifMatch === '' ? undefined : parseEtags(ifMatch);
-  if (required !== undefined && !matchesStrongly(required, version)) {
+  if (required !== undefined && !matches(required, version)) {
     return statusReply('VERSION_MISMATCH');
   }
   const stored = withoutTags(response);
@@ -120,7 +120,7 @@ function readReply({ exchange, deps }: KeyCall, response: ResponseReader): Reply
   const isCompressed = (stored.encoding & ENCODING_GZIP) !== 0;
   if (isCompressed) headers.push(['vary', 'accept-encoding']);
   const known = ifNoneMatch === '' ? undefined : parseEtags(ifNoneMatch);
-  if (known !== undefined && matchesWeakly(known, version)) {
+  if (known !== undefined && matches(known, version)) {
     return { status: 304, headers, body: '' };
   }
   const representation = isCompressed

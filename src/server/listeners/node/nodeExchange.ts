@@ -25,6 +25,9 @@ export function remoteEndpointOf({ socket, headers }: IncomingMessage): RemoteEn
 /** How long a client may stop reading its reply. */
 const WRITE_TIMEOUT_MS = 10_000;
 
+/** A refusal does not wait for a body that is announced to be larger than this. */
+const MAX_AWAITED_BYTES = 1024 * 1024;
+
 const EMPTY = new Uint8Array(0);
 
 const { port1: closedPort } = new MessageChannel();
@@ -148,7 +151,27 @@ export class NodeExchange implements HttpExchange {
     // node:http sends asynchronously, and the caller may reuse its buffer before then.
     const body = typeof reply.body === 'string' ? reply.body : copyOfShared(reply.body);
     if (reply.closesConnection) this.#send(reply, body);
+    else if (this.#isEarlyRefusal(reply)) this.#sendEarly(reply, body);
     else this.#body.whenRead(() => this.#send(reply, body));
+  }
+
+  #isEarlyRefusal({ status }: Reply): boolean {
+    if (status < 400 || this.#request.complete || this.method === 'HEAD') return false;
+    return Number(this.headers.contentLength) > MAX_AWAITED_BYTES;
+  }
+
+  /**
+   * Sends the whole reply at once, but ends it, which may close the connection, only after the
+   * request's body. It does not count as pending, or a client that never sends would delay a drain.
+   */
+  #sendEarly(reply: Reply, body: Reply['body']): void {
+    const response = this.#response;
+    this.#ended = true;
+    const length = String(Buffer.byteLength(body));
+    response.writeHead(reply.status, [...reply.headers.flat(), 'content-length', length]);
+    response.write(body);
+    response.setTimeout(WRITE_TIMEOUT_MS, () => response.destroy());
+    this.#body.whenRead(() => response.end());
   }
 
   #send(reply: Reply, body: Reply['body']): void {

@@ -1,11 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { STATUSES } from '../../../../src/protocol/status.js';
-import {
-  etagOf,
-  matchesStrongly,
-  matchesWeakly,
-  parseEtags,
-} from '../../../../src/server/http/etags.js';
+import { etagOf, matches, parseEtags } from '../../../../src/server/http/etags.js';
 import { percentDecode } from '../../../../src/server/http/percentEncoding.js';
 import { parseCondition } from '../../../../src/server/http/preconditions.js';
 import { codeReply } from '../../../../src/server/http/replies.js';
@@ -42,18 +37,17 @@ describe('percent decoding', () => {
 describe('entity tags', () => {
   test('are versions in quotes', () => {
     expect(etagOf(7n)).toBe('"7"');
-    expect(parseEtags('"7"')).toEqual({ any: false, strong: [7n], weak: [] });
+    expect(parseEtags('"7"')).toEqual({ any: false, versions: [7n] });
     expect(parseEtags(' W/"1" , "18446744073709551615" ')).toEqual({
       any: false,
-      strong: [2n ** 64n - 1n],
-      weak: [1n],
+      versions: [1n, 2n ** 64n - 1n],
     });
     expect(parseEtags('*')?.any).toBe(true);
   });
 
   test('that are not versions are ignored', () => {
     const etags = parseEtags('"abc", "18446744073709551616", "007", ""');
-    expect(etags).toEqual({ any: false, strong: [], weak: [] });
+    expect(etags).toEqual({ any: false, versions: [] });
   });
 
   test.each(['7', '"7', '7"', '"7" "8"', '"7",', ',"7"', 'w/"7"', '"7"; x'])(
@@ -63,19 +57,11 @@ describe('entity tags', () => {
     },
   );
 
-  test('support strong and weak comparison', () => {
-    const etags = parseEtags('"1", W/"2"');
+  // Source: DeflateAlterETag in the documentation of mod_deflate, whose default is AddSuffix.
+  test('match when nginx 1.22 has made them weak, or Apache 2.4 has appended a coding', () => {
+    const etags = parseEtags('"1", W/"2", "3-gzip", "4-other"');
     if (etags === undefined) throw new Error('the header should parse');
-    expect([1n, 2n, 3n].map((version) => matchesStrongly(etags, version))).toEqual([
-      true,
-      false,
-      false,
-    ]);
-    expect([1n, 2n, 3n].map((version) => matchesWeakly(etags, version))).toEqual([
-      true,
-      true,
-      false,
-    ]);
+    expect([1n, 2n, 3n, 4n, 5n].filter((version) => matches(etags, version))).toEqual([1n, 2n, 3n]);
   });
 });
 
@@ -107,7 +93,7 @@ describe('preconditions of writes', () => {
   test.each([
     ['PUT', 'bare', '', 'BAD_REQUEST'],
     ['PUT', '"1", "2"', '', 'BAD_REQUEST'],
-    ['PUT', 'W/"1"', '', 'VERSION_MISMATCH'],
+    ['PUT', '"1-other"', '', 'VERSION_MISMATCH'],
     ['PUT', '*', '*', 'BAD_REQUEST'],
     ['PUT', '', '"1"', 'BAD_REQUEST'],
     ['DELETE', '', '*', 'BAD_REQUEST'],
