@@ -158,6 +158,8 @@ export class PubSubConnection implements ConnectionObserver {
     this.#keepAlive ??= this.#router.context.timers.every(this.#router.context.stallMs, ping);
     const unsubscribe = (): Promise<void> => this.#unsubscribe(topic, listener);
     const confirm = (response: ResponseReader): void => {
+      if (response.status === STATUS.NO_SPACE)
+        throw errorOfStatus(response.status, 'too many subscriptions on the node; end some');
       readOk(response);
       listener.isConfirmed = true;
     };

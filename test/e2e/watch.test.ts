@@ -229,6 +229,12 @@ it('watches single keys, and refuses bad requests and positions', async () => {
   expect(statuses.slice(-2)).toEqual([STATUS.OK, STATUS.NO_SPACE]);
 });
 
+it('names the limit of prefixes when a client exceeds it', async () => {
+  const client = clientOf(server.url);
+  await Promise.all(upTo(MAX_WATCHED.prefixes).map((n) => client.watch(`${n}:`).ready));
+  await expect(client.watch('last:').ready).rejects.toThrow(/too many watches.* 256 prefixes/);
+});
+
 it('shows only readable keys, resets when roles change, and ends for a removed user', async () => {
   const bob = clientOf(server.url);
   const ann = clientOf(server.url, { token: keyOf('ann') });

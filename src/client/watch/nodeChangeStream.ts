@@ -8,7 +8,7 @@
 import { ignore } from '../../base/ignore.js';
 import type { Timer } from '../../base/timers.js';
 import type { Key } from '../../protocol/apiTypes.js';
-import { CHANGE_CLEAR, CHANGE_RESET, ChangeReader } from '../../protocol/changes.js';
+import { CHANGE_CLEAR, CHANGE_RESET, ChangeReader, MAX_WATCHED } from '../../protocol/changes.js';
 import { isLevelOne } from '../../protocol/consistencyLevel.js';
 import {
   DisconnectedError,
@@ -71,6 +71,18 @@ const SYNC_ID = 0xffff_fff1;
 export const SYNC_MS = 500;
 const IDLE_MS = 30_000;
 const NEVER = Number.NEGATIVE_INFINITY;
+
+/** The usual message of `NO_SPACE` speaks of an item and of memory. */
+function readWatched(response: ResponseReader): void {
+  const { prefixes, keys } = MAX_WATCHED;
+  if (response.status !== STATUS.NO_SPACE) readOk(response);
+  else
+    throw errorOfStatus(
+      response.status,
+      `too many watches: a client may watch ${prefixes} prefixes and ${keys} keys, while the ` +
+        "node's table of watches has room. Close some, or watch a common prefix",
+    );
+}
 
 export class NodeChangeStream {
   /**
@@ -212,7 +224,14 @@ export class NodeChangeStream {
     if (dispatcher === undefined) return Promise.reject(new DisconnectedError('not connected'));
     const nowMs = this.#context.clock.monotonicMs();
     const request = { id: 0, opcode, flags, key };
-    return submitRequest(dispatcher, request, readOk, AT_MOST_ONCE, nowMs, this.#context.timeoutMs);
+    return submitRequest(
+      dispatcher,
+      request,
+      readWatched,
+      AT_MOST_ONCE,
+      nowMs,
+      this.#context.timeoutMs,
+    );
   }
 
   async #register(filter: Filter): Promise<void> {
