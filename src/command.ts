@@ -1,5 +1,6 @@
 /** The `orlop` command: builds the CLI context, runs the command and exits. */
 import { codeOf, messageOf } from './base/errors.js';
+import { exitWithoutThreads, isResolvingName } from './base/exit.js';
 import { sleep, systemTimers } from './base/timers.js';
 import type { Context } from './cli/context.js';
 import { EXIT } from './cli/exitCodes.js';
@@ -41,4 +42,5 @@ const flush = (output: NodeJS.WriteStream): Promise<void> =>
 const flushed = Promise.all([flush(process.stdout), flush(process.stderr)]);
 await (isNode ? Promise.race([flushed, sleep(systemTimers, NODE_FLUSH_MS)]) : flushed);
 detachClosedTerminals(context);
+if (isResolvingName()) process.once('exit', exitWithoutThreads);
 process.exit(exitCode);

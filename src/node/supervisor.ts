@@ -15,10 +15,11 @@ import { type MessagePort, Worker } from 'node:worker_threads';
 import type { AdminFailure, AdminRequest } from '../admin/operations.js';
 import { backoffMs } from '../base/backoff.js';
 import { messageOf } from '../base/errors.js';
-import { loadNativeFunction } from '../base/ffi.js';
+import { exitWithoutThreads } from '../base/exit.js';
 import { ignore } from '../base/ignore.js';
 import type { Logger } from '../base/logger.js';
 import { bundleEntry } from '../base/packageRoot.js';
+import { systemTimers } from '../base/timers.js';
 import { type SharedClusterState, serializeClusterState } from '../cluster/sharedClusterState.js';
 import type { ConnectStrong, SubmitStrong } from '../cluster/strong/keyspace.js';
 import type { LogLink } from '../pipeline/executor.js';
@@ -88,13 +89,18 @@ interface Thread {
   /** Why it has failed, if it has. */
   failure: string | undefined;
   drained: boolean;
+  /** It runs no more code, but has not always exited. */
+  isTerminated: boolean;
   /** The `limits` messages that it has yet to apply. */
   pendingLimits: number;
 }
 
+/** A terminated thread exits only after its name lookups, which a silent resolver prolongs. */
+const EXIT_WAIT_MS = 1000;
+
 /** Node's exit terminates and joins all threads, which with a stuck one would abort or hang. */
-function exitWithoutThreads(code: number): void {
-  loadNativeFunction('void _exit(int)')?.(code);
+function exitWithStuckThread(code: number): void {
+  exitWithoutThreads(code);
   process.kill(process.pid, 'SIGKILL');
 }
 
@@ -208,6 +214,7 @@ export class Supervisor {
       isAttached: false,
       failure: undefined,
       drained: false,
+      isTerminated: false,
       pendingLimits: 0,
     };
     this.#threads.set(lane, thread);
@@ -231,7 +238,10 @@ export class Supervisor {
     else if (message.kind === 'pong') this.#onHeartbeat(thread);
     else if (message.kind === 'limitsApplied') thread.pendingLimits--;
     else if (message.kind === 'drained') thread.drained = true;
-    else void thread.worker.terminate();
+    else {
+      thread.isTerminated = true;
+      void thread.worker.terminate();
+    }
     this.#notify();
   }
 
@@ -409,12 +419,20 @@ export class Supervisor {
       this.#detach(thread);
       this.#post(thread, { kind: 'close' });
     }
-    await this.#waitUntil(() => this.#responsive.length === 0);
+    await this.#waitUntil(() => this.#responsive.every(({ isTerminated }) => isTerminated));
     this.#heartbeats?.stop();
+    const isStuck = this.#responsive.length < this.#threads.size;
+    const exited = this.#waitUntil(() => this.#responsive.length === 0);
+    await new Promise<void>((resolve) => {
+      const timer = systemTimers.after(EXIT_WAIT_MS, resolve);
+      void exited.then(() => timer.cancel()).then(resolve);
+    });
     if (this.#threads.size === 0) return true;
     for (const { worker } of this.#threads.values()) worker.unref();
-    process.once('exit', exitWithoutThreads);
-    return false;
+    const exit = isStuck ? exitWithStuckThread : exitWithoutThreads;
+    process.once('exit', exit);
+    if (!isStuck) void exited.then(() => process.off('exit', exit));
+    return !isStuck;
   }
 
   /** Makes the thread on `lane` fail, for tests. */

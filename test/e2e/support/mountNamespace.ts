@@ -13,6 +13,11 @@ export function withHostsFile(path: string): string[] {
   return wrapperFor(`mount --bind '${path}' /etc/hosts`);
 }
 
+/** A wrapper under which the system resolver reads `path` as its configuration. */
+export function withResolverFile(path: string): string[] {
+  return wrapperFor(`mount --bind '${path}' /etc/resolv.conf`);
+}
+
 /** A wrapper that shows a cgroup memory limit. It is not enforced, so that a peak can be read. */
 export function withMemoryLimit(bytes: number): string[] {
   const files = 'memory/memory.limit_in_bytes memory/memory.soft_limit_in_bytes';
