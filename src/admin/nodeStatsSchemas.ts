@@ -62,6 +62,8 @@ const NODE_STATS = z.object({
   durableIssue: lenient(z.string()),
   /** How a full or failed disk currently impairs the node, if it does. */
   diskIssue: lenient(z.string()),
+  /** Whether the node's TLS certificate is valid for the host that clients are told. */
+  certificateCoversHost: lenient(z.boolean()),
   /** See `QuotaHealth`. */
   quotaIssues: lenient(listOf(z.string())),
   quotaWarnings: lenient(listOf(z.string())),

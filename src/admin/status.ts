@@ -265,6 +265,21 @@ function settingIssues({ stats, topology }: StatusSources): string[] {
   });
 }
 
+/**
+ * If no certificate covers its node's host, the clients verify a name that all nodes share. If some
+ * do, the clients verify the hosts, and cannot connect to the other nodes.
+ */
+function certificateIssues({ stats }: StatusSources): string[] {
+  const idsOf = (covers: boolean): string[] =>
+    [...stats.keys()].filter((id) => stats.get(id)?.certificateCoversHost === covers).sort();
+  if (idsOf(true).length === 0) return [];
+  return idsOf(false).map(
+    (id) =>
+      `the TLS certificate of ${id} is not valid for its advertised host, so clients cannot ` +
+      'connect to it: issue one that is',
+  );
+}
+
 function unsavedWarnings({ stats }: StatusSources): string[] {
   return SAFETY_SETTINGS.flatMap((name) => {
     const ids = [...stats.keys()].filter((id) => stats.get(id)?.unsavedSettings?.includes(name));
@@ -381,7 +396,11 @@ function healthOf(
 ): Pick<StatusDocument['health'], 'overall' | 'issues'> {
   const faults = issuesOf(sources, availability);
   // They hide no other issue, so that a rolling restart that changes a setting can wait for those.
-  const settings = [...settingIssues(sources), ...nodeTexts(sources, 'quotaIssues')];
+  const settings = [
+    ...settingIssues(sources),
+    ...certificateIssues(sources),
+    ...nodeTexts(sources, 'quotaIssues'),
+  ];
   const issues = [...faults, ...leaveIssues(sources)];
   if (availability === undefined || availability.unavailable > 0)
     return { overall: 'unavailable', issues: [...issues, ...settings] };

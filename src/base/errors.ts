@@ -19,6 +19,15 @@ export function messageOf(error: unknown): string {
   return `TLS failed: ${reason}`;
 }
 
+/**
+ * The message of the innermost cause. `fetch` itself says only "fetch failed", and a failed
+ * connection to a name with several addresses has an empty message.
+ */
+export function rootMessageOf(error: unknown): string {
+  const cause = error instanceof AggregateError ? error.errors[0] : (error as Error)?.cause;
+  return cause instanceof Error ? rootMessageOf(cause) : messageOf(error);
+}
+
 /** The `code` of a Node or Orlop error (such as `ENOENT`), if it has one. */
 export function codeOf(error: unknown): string | undefined {
   if (typeof error !== 'object' || error === null || !('code' in error)) return undefined;

@@ -2,6 +2,7 @@
 import { type ConnectionOptions, createSecureContext } from 'node:tls';
 import { messageOf } from '../base/errors.js';
 import { isIp } from '../base/hosts.js';
+import { withTrustAnchors } from '../base/trustAnchors.js';
 import { checkOptions, optionNames } from '../protocol/arguments.js';
 import { InvalidArgumentError } from '../protocol/errors.js';
 import type { TlsOptions } from './options.js';
@@ -33,7 +34,8 @@ export function toConnectionOptions(tls: TlsOptions): ConnectionOptions {
   checkOptions(tls, NAMES);
   const { servername } = tls;
   checkServerName(servername);
-  const ca = pemOf(tls, 'ca');
+  const authorities = pemOf(tls, 'ca');
+  const ca = authorities && withTrustAnchors(authorities);
   const cert = pemOf(tls, 'cert');
   const key = pemOf(tls, 'key');
   if ((cert === undefined) !== (key === undefined)) {

@@ -232,7 +232,9 @@ export interface TlsConfig {
 /** Which JSON Web Tokens are accepted. Exactly one of `keyFile` and `jwksUrl` is set. */
 export interface JwtConfig {
   readonly issuer: string;
-  readonly audience: string;
+  readonly audience: string | undefined;
+  /** The clients whose tokens need no audience. */
+  readonly clientIds: readonly string[];
   readonly algorithms: readonly string[];
   readonly keyFile: string | undefined;
   readonly jwksUrl: string | undefined;

@@ -16,6 +16,7 @@ export const securitySettings = {
   'firewall-file': optionalText('file', 'YAML file of firewall rules; reloaded when it changes'),
   'jwt-issuer': optionalText('text', 'accept JWTs whose iss claim is this'),
   'jwt-audience': optionalText('text', 'value that the aud claim of a JWT must contain'),
+  'jwt-client-ids': optionalText('list', 'accept JWTs without aud if their client_id is listed'),
   'jwt-key-file': optionalText('file', 'public key, JWK Set or HMAC secret for verifying JWTs'),
   'jwt-jwks-url': optionalText('url', 'URL of the JWK Set for verifying JWTs'),
   'jwt-algorithms': setting(textField(ALGORITHMS, ALGORITHMS_RULE), 'list', {
@@ -38,12 +39,18 @@ function checkJwksUrl(text: string): void {
 
 /** Undefined if JWTs are not accepted. Throws `InputError`. */
 export function toJwtConfig(values: ValuesOf<typeof securitySettings>): JwtConfig | undefined {
-  const { 'jwt-issuer': issuer, 'jwt-audience': audience } = values;
+  const { 'jwt-issuer': issuer, 'jwt-audience': audience, 'jwt-client-ids': clients } = values;
   const { 'jwt-key-file': keyFile, 'jwt-jwks-url': jwksUrl } = values;
-  if ((issuer ?? audience ?? keyFile ?? jwksUrl) === undefined) return undefined;
-  if (!issuer || !audience || (keyFile === undefined) === (jwksUrl === undefined)) {
+  const clientIds = clients?.match(/[^\s,]+/g) ?? [];
+  if ((issuer ?? audience ?? clients ?? keyFile ?? jwksUrl) === undefined) return undefined;
+  if (
+    !issuer ||
+    !(audience || clientIds.length > 0) ||
+    (keyFile === undefined) === (jwksUrl === undefined)
+  ) {
     throw new InputError(
-      'to accept JWTs, set jwt-issuer, jwt-audience, and either jwt-key-file or jwt-jwks-url',
+      'to accept JWTs, set jwt-issuer, jwt-audience or jwt-client-ids, and either jwt-key-file ' +
+        'or jwt-jwks-url',
     );
   }
   if (jwksUrl !== undefined) checkJwksUrl(jwksUrl);
@@ -55,5 +62,6 @@ export function toJwtConfig(values: ValuesOf<typeof securitySettings>): JwtConfi
         'public key algorithms',
     );
   }
-  return { issuer, audience, algorithms, keyFile, jwksUrl, rolesClaim: values['jwt-roles-claim'] };
+  const rolesClaim = values['jwt-roles-claim'];
+  return { issuer, audience, clientIds, algorithms, keyFile, jwksUrl, rolesClaim };
 }

@@ -56,7 +56,11 @@ import { NodeLogging } from './logging/nodeLogging.js';
 import { NodeSecurity } from './nodeSecurity.js';
 import type { PortListeners } from './portListeners.js';
 import { nodeStatusOf, openServiceNotifier, type ServiceNotifier } from './serviceNotifier.js';
-import { checkConnectionLimit, checkResourceLimits } from './startupChecks.js';
+import {
+  checkCertificateHost,
+  checkConnectionLimit,
+  checkResourceLimits,
+} from './startupChecks.js';
 import { createIoWorker, Supervisor } from './supervisor.js';
 import { checkDirectoryVersion, openStandaloneVersion } from './versionChecks.js';
 
@@ -470,6 +474,7 @@ class RunningNode implements Node {
     this.#adminService.attachReplicator(replicator);
     const cluster = await this.#startCluster(clusterState, replicator);
     this.#cluster = cluster;
+    checkCertificateHost(this.#config, this.#parts.tls?.current, cluster.gossip.self, this.#log);
     replicator.repairs.serve(cluster.gossip.rpc);
     this.#events.serve(cluster.gossip.rpc);
     this.#adminService.attachCluster(cluster, replicator);

@@ -12,6 +12,7 @@ import {
   field,
   HttpStatusError,
   malformed,
+  pauseAfter,
   readJson,
 } from '../cluster/discovery/httpApi.js';
 import { credentialsOf, namespaceUrl } from '../cluster/discovery/kubernetes.js';
@@ -23,6 +24,8 @@ const REQUEST_TIMEOUT_MS = 3_000;
 const POLL_MS = 2_000;
 /** With the two times above, an unreachable API server delays a stop by at most 18 s. */
 const ATTEMPTS = 4;
+/** A server that asks for a longer pause is not asked again: the grace period is running. */
+const MAX_PAUSE_MS = 8_000;
 const ACCESS_HINT = 'the service account must be allowed to get the StatefulSet';
 
 /** `all-stop`: the StatefulSet is deleted or scaled to zero, so no node could take over data. */
@@ -78,8 +81,9 @@ async function readFateWithRetries(deps: ScaleDownDeps): Promise<PodFate> {
     try {
       return await deps.readFate();
     } catch (error) {
-      if (isDenied(error) || attempt === ATTEMPTS) throw error;
-      await sleep(deps.timers, POLL_MS);
+      const pauseMs = pauseAfter(error, POLL_MS);
+      if (isDenied(error) || attempt === ATTEMPTS || pauseMs > MAX_PAUSE_MS) throw error;
+      await sleep(deps.timers, pauseMs);
     }
   }
 }
@@ -88,6 +92,7 @@ async function readFateWithRetries(deps: ScaleDownDeps): Promise<PodFate> {
 async function leave({ readFate, decommission, timers, log }: ScaleDownDeps): Promise<void> {
   const hasLeft = decommission.done.then(() => true);
   let lastRefusal: string | undefined;
+  let pauseMs = POLL_MS;
   for (;;) {
     // A refusal can end, for example when a majority is reachable again.
     const reason = decommission.start();
@@ -95,9 +100,11 @@ async function leave({ readFate, decommission, timers, log }: ScaleDownDeps): Pr
       log.warn({ reason }, 'decommissioning was refused; retrying');
     }
     lastRefusal = reason;
-    if (await Promise.race([hasLeft, sleep(timers, POLL_MS)])) return;
+    if (await Promise.race([hasLeft, sleep(timers, pauseMs)])) return;
+    const outcome: unknown = await readFate().catch((error: unknown) => error);
+    pauseMs = pauseAfter(outcome, POLL_MS);
     // Scaling up again is no reason to give up: the node would return as a standby.
-    if (await readFate().then((fate) => fate === 'all-stop', isDenied)) {
+    if (outcome === 'all-stop' || isDenied(outcome)) {
       log.warn({}, 'the StatefulSet is gone or has no replicas; stopping without decommissioning');
       return;
     }

@@ -12,6 +12,7 @@ import { messageOf } from '../base/errors.js';
 import { parsePasswordToken } from '../protocol/hello.js';
 import { hashApiKey, NO_PASSWORD, verifyPassword } from './credentialHashing.js';
 import { JwtVerifier } from './jwt.js';
+import { USER_NAME } from './names.js';
 import type { SecurityPolicy } from './securityPolicy.js';
 import { verifyToken } from './tokenVerifier.js';
 
@@ -138,7 +139,8 @@ export class Authenticator {
 
   #verifyCertificate(name: string | undefined): Verification {
     if (name === undefined) return { reason: 'no credentials' };
-    const isUser = this.#policy.users?.users.has(name) === true;
+    // An entry with any other name only blocks a subject, and could pass for `jwt:SUBJECT`.
+    const isUser = USER_NAME.test(name) && this.#policy.users?.users.has(name) === true;
     return isUser ? { method: 'certificate', user: name } : { reason: 'unknown certificate name' };
   }
 

@@ -2,9 +2,10 @@
 import { createPublicKey, type JsonWebKey } from 'node:crypto';
 import type * as Jose from 'jose';
 import type { Clock } from '../base/clock.js';
-import { codeOf, InputError, messageOf } from '../base/errors.js';
+import { codeOf, InputError } from '../base/errors.js';
 import type { JwtConfig } from '../config/config.js';
 import { readFile, readSecretFile } from '../config/readFile.js';
+import { JwksUnavailableError, remoteKeySet } from './remoteKeySet.js';
 
 export interface JwtClaims {
   readonly subject: string;
@@ -13,12 +14,8 @@ export interface JwtClaims {
   readonly expiresMs: number;
 }
 
-/** The JWKS URL could not be read, so the token may well be valid. */
-export class JwksUnavailableError extends Error {}
-
 /** For an issuer whose clock is ahead. It does not extend the expiry. */
 const CLOCK_TOLERANCE_S = 5;
-const JWKS_OPTIONS = { cacheMaxAge: 600_000, cooldownDuration: 5000, timeoutDuration: 3000 };
 const MAX_SUBJECT_LENGTH = 256;
 const MIN_RSA_BITS = 2048;
 /** Other types, such as logout tokens, come from the same issuer but must not grant access. */
@@ -74,6 +71,17 @@ function rolesIn(payload: Jose.JWTPayload, path: string): string[] {
   return Array.isArray(claim) ? claim.filter((role) => typeof role === 'string') : [];
 }
 
+/**
+ * Returns the claim that shows the token to be for another service. Amazon Cognito's access tokens
+ * name only the client that has asked for them. One that has an audience is held to that.
+ */
+function foreignClaim(payload: Jose.JWTPayload, config: JwtConfig): string | undefined {
+  const { audience, clientIds } = config;
+  if (payload.aud === undefined && clientIds.length > 0)
+    return clientIds.some((id) => id === payload.client_id) ? undefined : 'client_id';
+  return audience !== undefined && [payload.aud].flat().includes(audience) ? undefined : 'aud';
+}
+
 export class JwtVerifier {
   readonly #config: JwtConfig;
   readonly #keyText: string | undefined;
@@ -94,6 +102,8 @@ export class JwtVerifier {
       const { payload, protectedHeader } = await this.#verifySignature(jose, token);
       const { sub: subject, exp = 0 } = payload;
       if (!ACCESS_TOKEN_TYPE.test(protectedHeader.typ ?? 'JWT')) return 'not an access token';
+      const foreign = foreignClaim(payload, this.#config);
+      if (foreign !== undefined) return `invalid claim ${foreign}`;
       if (typeof subject !== 'string' || subject === '' || subject.length > MAX_SUBJECT_LENGTH)
         return 'invalid claim sub';
       return { subject, roles: rolesIn(payload, this.#config.rolesClaim), expiresMs: exp * 1000 };
@@ -107,10 +117,9 @@ export class JwtVerifier {
   }
 
   async #verifySignature(jose: typeof Jose, token: string): Promise<Jose.JWTVerifyResult> {
-    const { issuer, audience, algorithms } = this.#config;
+    const { issuer, algorithms } = this.#config;
     const options = {
       issuer,
-      audience,
       algorithms: [...algorithms],
       requiredClaims: ['exp', 'sub'],
       clockTolerance: CLOCK_TOLERANCE_S,
@@ -132,20 +141,9 @@ export class JwtVerifier {
 
   #keySource(jose: typeof Jose): Jose.JWTVerifyGetKey {
     const text = this.#keyText;
-    if (text === undefined) return this.#remoteKeys(jose);
+    if (text === undefined) return remoteKeySet(jose, this.#config.jwksUrl ?? '', this.#clock);
     if (isJwks(text)) return jose.createLocalJWKSet(JSON.parse(text) as Jose.JSONWebKeySet);
     const key = isHmac(this.#config) ? new TextEncoder().encode(text) : createPublicKey(text);
     return () => key;
-  }
-
-  #remoteKeys(jose: typeof Jose): Jose.JWTVerifyGetKey {
-    const getKey = jose.createRemoteJWKSet(new URL(this.#config.jwksUrl ?? ''), JWKS_OPTIONS);
-    const { JWKSNoMatchingKey, JWKSMultipleMatchingKeys } = jose.errors;
-    return (header, token) =>
-      getKey(header, token).catch((error: unknown) => {
-        if (error instanceof JWKSNoMatchingKey || error instanceof JWKSMultipleMatchingKeys)
-          throw error;
-        throw new JwksUnavailableError(`cannot read jwt-jwks-url: ${messageOf(error)}`);
-      });
   }
 }

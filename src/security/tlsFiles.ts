@@ -5,7 +5,9 @@
 import { createPrivateKey, type KeyObject, X509Certificate } from 'node:crypto';
 import { createSecureContext } from 'node:tls';
 import { InputError, messageOf } from '../base/errors.js';
+import { isIp } from '../base/hosts.js';
 import { runAll } from '../base/problems.js';
+import { CERTIFICATE_BLOCK, withTrustAnchors } from '../base/trustAnchors.js';
 import type { TlsConfig } from '../config/config.js';
 import { readFile } from '../config/readFile.js';
 
@@ -24,8 +26,6 @@ export const TLS_CIPHERS = 'ECDHE+AESGCM:ECDHE+CHACHA20';
 const KEY_TYPES = ['rsa', 'prime256v1', 'secp384r1', 'secp521r1', 'ed25519'];
 /** A certificate that was issued a moment ago may come from a clock that is ahead. */
 const CLOCK_SKEW_MS = 5 * 60_000;
-/** Also matches a block without an end line, so that a truncated file is reported. */
-const CERTIFICATE_BLOCK = /-----BEGIN CERTIFICATE-----[^-]*(-----END CERTIFICATE-----)?/g;
 
 interface LocatedCertificate {
   readonly certificate: X509Certificate;
@@ -92,7 +92,7 @@ function toPem(certificates: readonly LocatedCertificate[]): string {
 function readAuthorities(path: string, nowMs: number): string {
   const authorities = readCertificates(path, 'TLS CA file');
   const problems = authorities.map((authority) => validityProblem(authority, nowMs));
-  if (problems.includes(undefined)) return toPem(authorities);
+  if (problems.includes(undefined)) return withTrustAnchors(toPem(authorities));
   throw new InputError(String(problems[0]));
 }
 
@@ -127,6 +127,12 @@ export function loadTlsFiles(config: TlsConfig, nowMs: number): TlsCredentials {
     throw unusableCertificate(leaf.where, messageOf(error));
   }
   return credentials;
+}
+
+/** Whether a client that connects to `host` accepts the certificate's names. */
+export function coversHost({ cert }: TlsCredentials, host: string): boolean {
+  const certificate = new X509Certificate(cert);
+  return (isIp(host) ? certificate.checkIP(host) : certificate.checkHost(host)) !== undefined;
 }
 
 /** The error for a well-formed certificate that a TLS library refuses. */

@@ -6,8 +6,9 @@ import { didYouMean } from '../base/suggestion.js';
 import { choiceField, integerField, textField } from '../config/fields.js';
 import { CATEGORIES } from '../protocol/commands.js';
 import { API_KEY_HASH, PASSWORD_HASH } from './credentialHashing.js';
+import { FOREIGN_NAME, FOREIGN_NAME_RULE, USER_NAME, USER_NAME_RULE } from './names.js';
 import { BUILT_IN_ROLES, type Roles, roleNames } from './roles.js';
-import { byName, list, mapping, NAME, NAME_RULE, parseYamlFile } from './yamlFile.js';
+import { byName, list, mapping, parseYamlFile } from './yamlFile.js';
 
 export interface User {
   readonly roles: readonly string[];
@@ -44,7 +45,7 @@ const grant = mapping({
 );
 
 const user = mapping({
-  roles: list(textField(NAME, NAME_RULE)),
+  roles: list(textField(FOREIGN_NAME, FOREIGN_NAME_RULE)),
   keys: list(textField(API_KEY_HASH, 'must be a hash, sha256:HEX; use `orlop user rotate`'))
     .max(MAX_KEYS, `a user has at most ${MAX_KEYS} keys; remove the oldest`)
     .default([]),
@@ -62,7 +63,12 @@ function checkReferences({ users, roles }: UsersFile, context: z.RefinementCtx):
   }
   const known = roleNames(roles);
   const owners = new Map<string, string>();
-  for (const [name, { roles: assigned, keys }] of users) {
+  for (const [name, { roles: assigned, keys, password }] of users) {
+    if (!USER_NAME.test(name) && (assigned.length + keys.length > 0 || password !== undefined))
+      report(
+        ['users', name],
+        `${USER_NAME_RULE}, unless the entry only blocks the subject of a JWT`,
+      );
     assigned.forEach((role, index) => {
       if (known.includes(role)) return;
       const remedy = `define it under roles, or use one of ${known.join(', ')}`;

@@ -5,6 +5,7 @@ import { InputError } from '../base/errors.js';
 import { errorOf } from '../base/problems.js';
 import { didYouMean } from '../base/suggestion.js';
 import { STRINGS_ONLY, yaml } from '../config/layers.js';
+import { FOREIGN_NAME, FOREIGN_NAME_RULE } from './names.js';
 
 /** A mapping that rejects unknown keys, because a misspelled rule would silently not apply. */
 export function mapping<Shape extends z.ZodRawShape>(shape: Shape) {
@@ -22,15 +23,10 @@ export function list<Item extends z.ZodType>(item: Item) {
   return z.array(item, { error: 'must be a list, such as [a, b]' });
 }
 
-/** The names of users and roles. They appear in logs, and before the colon of HTTP Basic. */
-export const NAME = /^[A-Za-z0-9][\w.@-]{0,127}$/;
-export const NAME_RULE =
-  'a name has up to 128 letters, digits and . _ - @, and starts with a letter or a digit';
-
 /** A mapping from names to values, as a `Map`, in which `constructor` is an ordinary name. */
-export function byName<Value extends z.ZodType>(value: Value, pattern = NAME) {
+export function byName<Value extends z.ZodType>(value: Value, pattern = FOREIGN_NAME) {
   const error = ({ code }: { code?: string }): string =>
-    code === 'invalid_key' ? NAME_RULE : 'must be a mapping of names';
+    code === 'invalid_key' ? FOREIGN_NAME_RULE : 'must be a mapping of names';
   return z
     .record(z.string().regex(pattern), value, { error })
     .nullish()

@@ -7,6 +7,7 @@ import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import { connect } from '../../src/client/index.js';
 import { STATUS } from '../../src/protocol/status.js';
 import { CLOSE_GOING_AWAY, CLOSE_UNAUTHENTICATED } from '../../src/protocol/wire.js';
+import { orlop } from './support/cli.js';
 import { hello, RawSocket, set } from './support/rawSocket.js';
 import { auditLines, request, SecretFolder, untilLogged } from './support/security.js';
 import { startServer, type TestServer } from './support/server.js';
@@ -110,13 +111,19 @@ const INVALID: Readonly<Record<string, string>> = {
   'more than 12 KiB': jwt({ padding: 'x'.repeat(10_000) }),
 };
 
+const USERS = {
+  users: { former: { roles: [], disabled: true } },
+  roles: { 'write:cache': [{ allow: ['write'] }], 'orlop/write': [{ allow: ['write'] }] },
+};
+
 const folder = new SecretFolder();
 let server: TestServer;
 
 beforeAll(async () => {
-  const users = folder.write('users.yaml', 'users: {former: {roles: [], disabled: true}}');
+  const users = folder.write('users.yaml', JSON.stringify(USERS));
   const keys = folder.write('keys.json', JSON.stringify(JWKS));
-  server = await startServer({ flags: [...FLAGS, '--jwt-key-file', keys, '--users-file', users] });
+  const files = ['--jwt-key-file', keys, '--users-file', users];
+  server = await startServer({ flags: [...FLAGS, ...files, '--jwt-client-ids', 'shop, billing'] });
 });
 
 afterAll(async () => {
@@ -155,9 +162,32 @@ it.each(Object.entries(INVALID))('a token with %s gets the generic refusal', asy
   });
 });
 
+// These are hosted services without versions, so the titles have a year.
+it.each([
+  ['Auth0 (2026) has a bar in subjects, and a colon in permissions', 'auth0|123', 'write:cache'],
+  ['Kubernetes 1.34 has colons in subjects', 'system:serviceaccount:shop:web', 'writer'],
+])('%s, and such a subject can be blocked', async (_, sub, role) => {
+  const token = jwt({ sub, roles: [role] });
+  expect(await put(server, token)).toBe(204);
+  const block = ['user', 'block', sub, '--users-file', `${folder.path}/users.yaml`];
+  expect(await orlop(block)).toMatchObject({ code: 0 });
+  await expect.poll(() => put(server, token)).toBe(401);
+});
+
+it('Amazon Cognito (2026) has client_id and no aud in access tokens', async () => {
+  const claims = { aud: undefined, token_use: 'access', roles: 'orlop/write' };
+  expect(await put(server, jwt({ ...claims, client_id: 'billing' }))).toBe(204);
+  for (const other of [
+    { client_id: 'other' },
+    { client_id: 'shop', aud: 'other' },
+    { aud: 'shop' },
+  ])
+    expect(await put(server, jwt({ ...claims, ...other }))).toBe(401);
+});
+
 it('the audit log says why a login failed, without the token', async () => {
   const line = { event: 'login', reason: 'JWT: invalid claim aud', address: '127.0.0.1' };
-  await put(server, INVALID['no audience'] ?? '');
+  await put(server, INVALID['another audience'] ?? '');
   await expect.poll(() => auditLines(server)).toContainEqual(expect.objectContaining(line));
   for (const part of [PAYLOAD, SIGNATURE]) expect(server.output()).not.toContain(part.slice(0, 40));
 });
@@ -220,7 +250,10 @@ it('keys from a URL are cached, and an outage is not reported as a wrong token',
   onTestFinished(async () => void (await node.stop()));
   const tokenOf = (sub: string): string => jwt({ sub, roles: [], realm: { roles: ['writer'] } });
   expect(await put(node, tokenOf('a'))).toBe(503);
+  const reason = 'cannot read jwt-jwks-url: HTTP status 500';
+  await expect.poll(() => auditLines(node)).toContainEqual(expect.objectContaining({ reason }));
   [fetches, status] = [0, 200];
+  await expect.poll(() => put(node, tokenOf('a'))).toBe(204);
   for (const sub of 'abc') expect(await put(node, tokenOf(sub))).toBe(204);
   expect(fetches).toBe(1);
   expect(await put(node, INVALID['another key'] ?? '')).toBe(401);

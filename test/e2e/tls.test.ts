@@ -7,6 +7,7 @@ import { type AddressInfo, connect as connectTcp } from 'node:net';
 import { join } from 'node:path';
 import { type ConnectionOptions, connect as connectTls, createServer } from 'node:tls';
 import { promisify } from 'node:util';
+import * as x509 from '@peculiar/x509';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { type Client, type ClientOptions, connect } from '../../src/client/index.js';
 import { tempDir } from '../support/tempDir.js';
@@ -36,7 +37,17 @@ const folder = tempDir();
 const caFile = join(folder, 'ca.pem');
 const authority = await makeAuthority();
 const ca = authority.cert;
-writeFileSync(caFile, ca);
+/** Intermediates whose root no CA file has. The last may issue only certificates of servers. */
+const foreignRoot = await makeAuthority({ name: 'foreign root' });
+const serverAuth = new x509.ExtendedKeyUsageExtension([x509.ExtendedKeyUsage.serverAuth]);
+const anchor = await makeAuthority({ name: 'anchor', issuer: foreignRoot });
+const sibling = await makeAuthority({ name: 'sibling', issuer: foreignRoot });
+const forServers = await makeAuthority({
+  name: 'servers',
+  issuer: foreignRoot,
+  extensions: [serverAuth],
+});
+writeFileSync(caFile, ca + anchor.cert + forServers.cert);
 const issue = (): Promise<TestCertificate> => makeCertificate({ issuer: authority });
 const serverFlags = writeCertificate(folder, 'server', await issue());
 const OPTIONAL = ['--tls-ca', caFile, '--tls-client-auth', 'optional'];
@@ -132,6 +143,17 @@ describe.each(variants(LISTENER_NAMES))('the %s listener', (listener) => {
       expect(await firstAttempt(server.url, { ca, cert, key })).toBe('connected');
       expect((await fetchTls(`${server.httpUrl}/livez`, { ca, cert, key })).status).toBe(200);
     }
+  });
+
+  it('ends a chain at an intermediate in tls-ca, as curl 7.88 does', async () => {
+    const outcomesBelow = async (issuer: TestCertificate): Promise<boolean[]> => {
+      const { cert, key } = await makeCertificate({ issuer });
+      const reply = await fetchTls(`${server.httpUrl}/livez`, { ca, cert, key }).catch(() => {});
+      return [(await firstAttempt(server.url, { ca, cert, key })) === 'connected', !!reply];
+    };
+    expect(await outcomesBelow(anchor)).toEqual([true, true]);
+    for (const other of [sibling, foreignRoot, forServers])
+      expect(await outcomesBelow(other), other.subject).toEqual([false, false]);
   });
 
   it('asks a function for the certificate before each attempt', async () => {
@@ -273,7 +295,11 @@ describe.each(variants(RELOAD_CASES))(
 
 describe('the client', () => {
   /** Whether the client sends anything to a server with this certificate. */
-  async function trusts({ cert, key }: TestCertificate, servername?: string): Promise<boolean> {
+  async function trusts(
+    { cert, key }: TestCertificate,
+    servername?: string,
+    trusted = ca,
+  ): Promise<boolean> {
     let hasData = false;
     const server = createServer({ cert, key }, (socket) => {
       socket.on('error', () => {});
@@ -284,7 +310,7 @@ describe('the client', () => {
     });
     await once(server.listen(0, 'localhost'), 'listening');
     const { port } = server.address() as AddressInfo;
-    await firstAttempt(`wss://localhost:${port}`, { ca, servername });
+    await firstAttempt(`wss://localhost:${port}`, { ca: trusted, servername });
     server.close();
     return hasData;
   }
@@ -294,6 +320,16 @@ describe('the client', () => {
     const shared = await makeCertificate({ issuer: authority, hosts: ['cache.example'] });
     expect(await trusts(shared, 'cache.example')).toBe(true);
     expect(await trusts(await issue(), 'cache.example')).toBe(false);
+  });
+
+  it('ends a chain at an intermediate in tls.ca, as curl 7.88 does', async () => {
+    const trustsBelow = async (issuer: TestCertificate) =>
+      trusts(await makeCertificate({ issuer }), undefined, anchor.cert + forServers.cert);
+    expect(await Promise.all([anchor, forServers, sibling].map(trustsBelow))).toEqual([
+      true,
+      true,
+      false,
+    ]);
   });
 
   it.each(Object.entries(INVALID_SERVER_CERTIFICATES))(

@@ -7,9 +7,9 @@ import { systemRandom } from '../../base/random.js';
 import { didYouMean } from '../../base/suggestion.js';
 import { readFile } from '../../config/readFile.js';
 import { createApiKey, hashApiKey, hashPassword } from '../../security/credentialHashing.js';
+import { USER_NAME, USER_NAME_RULE } from '../../security/names.js';
 import { roleNames } from '../../security/roles.js';
 import { MAX_KEYS, parseUsersFile, type User } from '../../security/usersFile.js';
-import { NAME, NAME_RULE } from '../../security/yamlFile.js';
 import { type CliCommand, type Context, print, printResult, type Shell, warn } from '../context.js';
 import { formatTable } from '../table.js';
 import { editUsersFile } from '../usersFileEditor.js';
@@ -52,7 +52,7 @@ function editUser(
 }
 
 function add(shell: Shell<UserFlags>, name: string): void {
-  if (!NAME.test(name)) throw new InputError(`invalid user name: ${NAME_RULE}`);
+  if (!USER_NAME.test(name)) throw new InputError(`invalid user name: ${USER_NAME_RULE}`);
   const roles = (shell.flags.role ?? []).flatMap((list) => list.split(','));
   const key = createApiKey(systemRandom);
   editUsersFile(fileOf(shell), (document, current) => {
@@ -68,6 +68,13 @@ function add(shell: Shell<UserFlags>, name: string): void {
     document.setIn(['users', name], document.createNode(user));
   });
   print(shell, key);
+}
+
+function block(shell: Shell<UserFlags>, subject: string): void {
+  editUsersFile(fileOf(shell), (document, { users }) => {
+    if (!users.has(subject)) document.setIn(['users', subject], document.createNode({ roles: [] }));
+    document.setIn(['users', subject, 'disabled'], 'true');
+  });
 }
 
 function rotate(shell: Shell<UserFlags>, name: string): void {
@@ -162,7 +169,8 @@ export function define(command: CliCommand): void {
   subcommand('disable <name>', 'refuse all credentials of a user and close its connections').handle(
     change((document, path) => document.setIn([...path, 'disabled'], 'true')),
   );
-  subcommand('enable <name>', 'undo disable').handle(
+  subcommand('block <subject>', 'refuse the JWTs of a subject, as a disabled user').handle(block);
+  subcommand('enable <name>', 'undo disable or block').handle(
     change((document, path) => document.deleteIn([...path, 'disabled'])),
   );
   subcommand('remove <name>', 'remove a user').handle(

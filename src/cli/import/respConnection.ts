@@ -10,6 +10,7 @@ import { isIp } from '../../base/hosts.js';
 import { withResolvers } from '../../base/promises.js';
 import { KIB, MIB } from '../../base/sizes.js';
 import { systemTimers, type Timer } from '../../base/timers.js';
+import { withTrustAnchors } from '../../base/trustAnchors.js';
 import { DisconnectedError, OrlopError } from '../../protocol/errors.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
 import { ARRAY, BULK, writeCommand } from '../../protocol/resp/command.js';
@@ -84,7 +85,8 @@ export class RespConnection {
   #failure: Error | undefined;
 
   constructor(options: SourceOptions) {
-    const { url, ca } = options;
+    const { url } = options;
+    const ca = options.ca && withTrustAnchors(options.ca);
     const host = url.hostname.replace(/^\[|\]$/g, '');
     const address = { host, port: Number(url.port || 6379) };
     const isTls = url.protocol === 'rediss:';

@@ -67,6 +67,7 @@ function agentRequest(
 class Registration implements ProviderTask {
   readonly name = 'Consul registration';
   readonly intervalMs = HEARTBEAT_INTERVAL_MS;
+  readonly listsThisNode = true;
   readonly #config: ConsulConfig;
   readonly #deps: ConsulDeps;
   readonly #id: string;

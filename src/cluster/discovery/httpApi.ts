@@ -5,7 +5,9 @@
 import { request as httpRequest, type IncomingMessage } from 'node:http';
 import { request as httpsRequest } from 'node:https';
 import { tryParseJson } from '../../base/json.js';
+import { retryAfterMs } from '../../base/retryAfter.js';
 import type { Timers } from '../../base/timers.js';
+import { withTrustAnchors } from '../../base/trustAnchors.js';
 
 /** The longest response, or line of a stream, in UTF-16 code units. */
 export const MAX_TEXT_LENGTH = 4 * 1024 * 1024;
@@ -29,11 +31,19 @@ export interface ApiRequest {
 /** A response with a status other than 200. */
 export class HttpStatusError extends Error {
   readonly status: number;
+  /** How long the server wants no further request; 0 if it has not said. */
+  readonly retryAfterMs: number;
 
-  constructor(status: number, accessHint: string) {
+  constructor(status: number, accessHint: string, retryAfterMs = 0) {
     super(`HTTP status ${status}${status === 401 || status === 403 ? `: ${accessHint}` : ''}`);
     this.status = status;
+    this.retryAfterMs = retryAfterMs;
   }
+}
+
+/** The pause after a failed request: `usualMs`, unless the server has asked for a longer one. */
+export function pauseAfter(error: unknown, usualMs: number): number {
+  return Math.max(usualMs, error instanceof HttpStatusError ? error.retryAfterMs : 0);
 }
 
 /** Sends a request on a connection of its own, and passes a response with status 200 to `read`. */
@@ -42,7 +52,13 @@ export async function callApi<Result>(
   read: (response: IncomingMessage) => Promise<Result>,
 ): Promise<Result> {
   const send = url.startsWith('https:') ? httpsRequest : httpRequest;
-  const request = send(url, { method, headers, ca, signal, agent: false });
+  const request = send(url, {
+    method,
+    headers,
+    ca: ca && withTrustAnchors(ca),
+    signal,
+    agent: false,
+  });
   let hasTimedOut = false;
   const deadline = timers.after(timeoutMs, () => {
     hasTimedOut = true;
@@ -55,8 +71,10 @@ export async function callApi<Result>(
       request.on('close', () => reject(new Error('the connection closed without a response')));
       request.end(body && JSON.stringify(body));
     });
-    if (response.statusCode !== 200)
-      throw new HttpStatusError(response.statusCode ?? 0, accessHint);
+    if (response.statusCode !== 200) {
+      const askedMs = retryAfterMs(response.headers['retry-after'], response.headers.date);
+      throw new HttpStatusError(response.statusCode ?? 0, accessHint, askedMs);
+    }
     return await read(response.setEncoding('utf8'));
   } catch (error) {
     throw hasTimedOut ? new Error(`no complete response within ${timeoutMs} ms`) : error;

@@ -9,6 +9,7 @@ import { isIP } from 'node:net';
 import { join } from 'node:path';
 import { codeOf, InputError } from '../../base/errors.js';
 import { canonicalHost, endpointOf } from '../../base/hosts.js';
+import { retryAfterMs } from '../../base/retryAfter.js';
 import type { KubernetesConfig } from '../../config/config.js';
 import type { Environment } from '../../config/layers.js';
 import { readFile } from '../../config/readFile.js';
@@ -188,8 +189,9 @@ class SliceWatch implements ProviderTask {
   #apply(type: unknown, object: unknown): void {
     if (type === 'ERROR') {
       const code = field(object, 'code');
+      const askedMs = retryAfterMs(String(field(field(object, 'details'), 'retryAfterSeconds')));
       throw typeof code === 'number'
-        ? new HttpStatusError(code, ACCESS_HINT)
+        ? new HttpStatusError(code, ACCESS_HINT, askedMs)
         : malformed('no code');
     }
     const version = metadataText(object, 'resourceVersion');

@@ -5,11 +5,12 @@
  */
 
 import { backoffMs } from '../../base/backoff.js';
-import { messageOf } from '../../base/errors.js';
+import { rootMessageOf } from '../../base/errors.js';
 import type { Logger } from '../../base/logger.js';
 import type { Runtime } from '../../base/runtime.js';
 import type { Timer, Timers } from '../../base/timers.js';
 import type { SeedSource } from './discovery.js';
+import { pauseAfter } from './httpApi.js';
 
 /** A few seeds are enough, because gossip spreads the rest. Other sources need room too. */
 export const PROVIDER_SEEDS_MAX = 48;
@@ -42,6 +43,8 @@ export interface ProviderTask {
   readonly name: string;
   /** The least time from the start of a successful run to the start of the next. */
   readonly intervalMs: number;
+  /** Other nodes find this one through it, so `BACKOFF_MAX_MS` overrides a `Retry-After`. */
+  readonly listsThisNode?: boolean;
   /** The message of a rejection is logged, so it must not quote a request or a response. */
   run(context: TaskContext): Promise<void>;
 }
@@ -87,11 +90,6 @@ function pause(timers: Timers, delayMs: number, signal: AbortSignal): Promise<vo
   });
 }
 
-/** A failed connection to a name with several addresses has an empty message. */
-function reasonOf(error: unknown): string {
-  return messageOf(error instanceof AggregateError ? error.errors[0] : error);
-}
-
 async function repeat(task: ProviderTask, context: TaskContext, deps: ProviderDeps): Promise<void> {
   const { clock, timers, random } = deps.runtime;
   const log = failureLog(deps);
@@ -108,7 +106,8 @@ async function repeat(task: ProviderTask, context: TaskContext, deps: ProviderDe
       if (context.signal.aborted) return;
       const limitMs = backoffMs(failures++, BACKOFF_MIN_MS, BACKOFF_MAX_MS);
       delayMs = (limitMs * (1 + random.fraction())) / 2;
-      const fields = { reason: reasonOf(error), failures };
+      if (!task.listsThisNode) delayMs = pauseAfter(error, delayMs);
+      const fields = { reason: rootMessageOf(error), failures };
       log.failed(fields, `${task.name} failed; retrying, with the last known seeds`);
     }
     await pause(timers, delayMs, context.signal);

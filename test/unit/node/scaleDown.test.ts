@@ -83,6 +83,13 @@ describe('a stopping node', () => {
     expect(await stop([down])).toMatchObject({ ...stayed, reads: 4 });
   });
 
+  it('asks Kubernetes 1.34 again only after the Retry-After of a 429', async () => {
+    const throttled = (seconds: number): Error => new HttpStatusError(429, '', seconds * 1000);
+    expect(await stop([throttled(4), 'scale-down'])).toMatchObject(left);
+    expect(await stop([throttled(32)])).toMatchObject({ ...stayed, reads: 1 });
+    expect(await stop(['scale-down', throttled(32)])).toMatchObject({ ...left, reads: 2 });
+  });
+
   it('does not repeat a request that was denied', async () => {
     expect(await stop([denied])).toMatchObject({ ...stayed, reads: 1 });
   });

@@ -55,7 +55,8 @@ describe('a broken file is reported with its line and without its values', () =>
       `users:\n  a: {roles: [], keys: ["${HASH}"]}\n  b: {roles: [], keys: ["${HASH}"]}`,
       'line 3: users.b.keys: a has the same key',
     ],
-    ['users:\n  "a b": {roles: []}', 'line 2: users.a b: a name has'],
+    ['users:\n  "a b": {roles: [reader]}', 'line 2: users.a b: a name has'],
+    ['roles:\n  "a\\tb": []', 'no control characters'],
     ['roles:\n  admin: []', 'line 2: roles.admin: is built in'],
     [
       'roles:\n  r:\n    - allow: [admin]\n      prefixes: [a]',

@@ -54,6 +54,16 @@ async function setUp(host = '127.0.0.1', ca = certificate.cert) {
 }
 
 describe('Kubernetes discovery', () => {
+  it('waits for the Retry-After of Kubernetes 1.34, in a 429 or in a watch error', async () => {
+    const { harness, api, listed } = await setUp();
+    (await api.next()).response.writeHead(429, { 'retry-after': '8' }).end();
+    const watch = await listed();
+    watch.response.end(event('ERROR', { code: 429, details: { retryAfterSeconds: 9 } }));
+    await api.next();
+    expect(harness.delaysMs.filter((ms) => ms > 1000)).toEqual([8000, 9000]);
+    expect(harness.lines[0]).toContain('HTTP status 429');
+  });
+
   it('lists pods that are not ready, follows events, and resumes with a new token', async () => {
     const { harness, api, source, write, listed } = await setUp();
     const empty = { metadata: { name: 'empty' }, endpoints: null, ports: null };
