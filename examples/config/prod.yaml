@@ -50,6 +50,7 @@ firewall-file: examples/config/firewall.yaml
 # Name your identity provider here, or delete these lines if you have none.
 jwt-issuer: https://login.invalid/
 jwt-audience: orlop
+# jwt-client-ids: shop,billing
 jwt-jwks-url: https://login.invalid/.well-known/jwks.json
 jwt-algorithms: RS256
 jwt-roles-claim: roles
