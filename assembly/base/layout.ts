@@ -168,6 +168,8 @@ export const H_EVENT_CLASSES: u32 = 784;
 export const H_CHANGE_TIME: u32 = 788;
 /** Whether the data log will report the location of each value: see `stub.ts`. */
 export const H_EXPECTS_LOCATIONS: u32 = 792;
+/** The share of the reads that is picked, times 2^31: see `keySample.ts`. */
+export const H_PICK_LIMIT: u32 = 796;
 /** `removedTrees.ts`: the lane that frees plus 1, and the stack, a u64. Read once per batch. */
 export const H_FREEING_LANE: u32 = 3984;
 export const H_REMOVED_TREES: u32 = 3992;

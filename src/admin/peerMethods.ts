@@ -22,7 +22,10 @@ export interface PeerMethods {
   curve: { args: null; result: HitRatioCurve };
   /** See `packFamilies`. */
   metrics: { args: null; result: string };
-  report: { args: { readonly topic: Topic; readonly sinceMs: number }; result: NodeReports[Topic] };
+  report: {
+    args: { readonly topic: Topic; readonly sinceMs: number; readonly scanId?: string | undefined };
+    result: NodeReports[Topic];
+  };
   liveRequests: { args: MonitorQuery; result: MonitorReport };
   /** `refusal` is empty if the node has applied the change. */
   changeSettings: {

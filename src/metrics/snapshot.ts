@@ -17,8 +17,8 @@ import {
   type SharedState,
   type ThreadCounters,
 } from '../pipeline/sharedState.js';
-import type { HitRatioCurve } from '../protocol/http/hitRatioCurve.js';
 import type { TlsReloader } from '../security/tlsReloader.js';
+import type { HitRatioEstimator } from '../store/curve/estimator.js';
 import { sumStats } from '../store/stats.js';
 import type { Store } from '../store/store.js';
 import { keyspaceShareOf } from '../topology/placement.js';
@@ -52,7 +52,7 @@ export interface MetricSources {
   readonly peers?: Replicator | undefined;
   readonly strong?: Pick<RaftGroups, 'status'> | undefined;
   /** Undefined if `hit-ratio-curve` is off. */
-  readonly estimator?: { curve(): HitRatioCurve } | undefined;
+  readonly estimator?: Pick<HitRatioEstimator, 'curve' | 'readsByPrefix'> | undefined;
   /** Undefined without TLS. */
   readonly tls?: Pick<TlsReloader, 'current'> | undefined;
 }

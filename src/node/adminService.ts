@@ -134,9 +134,7 @@ export class AdminService {
     this.#rpc = rpc;
     rpc.serve('curve', () => curveOfNode(this.#sources));
     rpc.serve('metrics', () => packFamilies(collectNodeMetrics(this.#sources)));
-    rpc.serve('report', async (it) =>
-      (await this.#load()).diagnostics.report(it.topic, it.sinceMs),
-    );
+    rpc.serve('report', async (it) => (await this.#load()).diagnostics.report(it));
     rpc.serve('liveRequests', async (it) => (await this.#load()).diagnostics.liveRequests(it));
     rpc.serve('keyPage', async (request) => (await this.#keyList()).nodePage(request));
     // Also on a node without a Redis port.
@@ -267,6 +265,7 @@ export class AdminService {
       logLines,
       history: this.#history,
       databases: () => this.#databases(),
+      readsByPrefix: () => this.#sources.estimator?.readsByPrefix(),
       runId: store.runId,
       maxWork: () => settings.current.config.maxWork,
       settings: () => settings.current.describe(),

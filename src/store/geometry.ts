@@ -40,7 +40,7 @@ const OUTBOX_SLACK_BYTES = 256 * KIB;
 /** The header and the static data, apart from the header's share of the store. */
 const STATIC_BYTES = 128 * KIB;
 /** Spare space after the buffers. The ring of sampled requests is at its end. */
-const CONTROL_BYTES = 64 * KIB;
+const CONTROL_BYTES = 192 * KIB;
 
 /** One eviction watermark per slot; allocated only if feeds are enabled. */
 const EVICTION_WATERMARK_BYTES = 8 * SLOTS;

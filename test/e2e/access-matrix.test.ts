@@ -174,6 +174,7 @@ const ROUTE_NEEDS: Readonly<Record<string, string>> = {
   'GET /v1/whoami': '',
   'GET /v1/diagnostics/history': 'monitor',
   'GET /v1/diagnostics/hotkeys': 'monitor',
+  'GET /v1/diagnostics/prefixes': 'monitor',
   'GET /v1/diagnostics/bigkeys': 'monitor',
   'GET /v1/diagnostics/slowlog': 'monitor',
   'GET /v1/diagnostics/databases': 'monitor',

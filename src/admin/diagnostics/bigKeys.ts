@@ -1,6 +1,7 @@
 /**
- * Finds the largest values in a sample of this node's keys. The hash table's order is unrelated to
- * keys and sizes, so any stretch of it is a fair sample. Each one starts where the last has ended.
+ * Finds the largest values among this node's keys, or in a sample of them. The hash table's order is
+ * unrelated to keys and sizes, so any stretch of it is a fair sample. Each one starts where the last
+ * has ended. A scan of all keys advances only while its client asks for it.
  * The scan reads only item headers: it is no access for eviction, and loads nothing from disk.
  */
 import type { Runtime } from '../../base/runtime.js';
@@ -19,12 +20,22 @@ const MAX_PAGES = 256;
 const MAX_DURATION_MS = 1000;
 const PAUSE_MS = 1;
 const CACHE_MS = 10_000;
+/** Beyond so many scans, the one that was asked for least recently is forgotten. */
+const MAX_SCANS = 16;
 
 export interface BigKeySample {
   readonly sampled: number;
+  /** Only in a scan of all keys. */
+  readonly complete?: boolean;
   /** The largest first. For `key`, see `sampledKey`. */
   readonly keys: readonly { readonly key: string; readonly bytes: number }[];
 }
+
+interface Progress extends BigKeySample {
+  readonly cursor: bigint;
+}
+
+const START: Progress = { cursor: 0n, sampled: 0, keys: [] };
 
 export interface BigKeysDeps extends Pick<Runtime, 'clock' | 'timers'> {
   readonly send: SendRequest;
@@ -33,6 +44,7 @@ export interface BigKeysDeps extends Pick<Runtime, 'clock' | 'timers'> {
 export class BigKeys {
   readonly #deps: BigKeysDeps;
   #cursor = 0n;
+  readonly #scans = new Map<string, Progress>();
   #latest: { readonly startMs: number; readonly sample: Promise<BigKeySample> } | undefined;
 
   constructor(deps: BigKeysDeps) {
@@ -43,17 +55,36 @@ export class BigKeys {
   sample(): Promise<BigKeySample> {
     const nowMs = this.#deps.clock.monotonicMs();
     if (this.#latest === undefined || nowMs - this.#latest.startMs >= CACHE_MS)
-      this.#latest = { startMs: nowMs, sample: this.#scan(nowMs + MAX_DURATION_MS) };
+      this.#latest = { startMs: nowMs, sample: this.#nextSample() };
     return this.#latest.sample;
   }
 
-  async #scan(deadlineMs: number): Promise<BigKeySample> {
+  /** Continues the scan of all keys that has this id, or starts it. */
+  async scan(id: string): Promise<BigKeySample> {
+    const before = this.#scans.get(id) ?? START;
+    const progress = before.complete ? before : await this.#advance(before, Infinity);
+    this.#scans.delete(id);
+    this.#scans.set(id, progress);
+    for (const old of [...this.#scans.keys()].slice(0, -MAX_SCANS)) this.#scans.delete(old);
+    const { cursor: _, ...report } = progress;
+    return report;
+  }
+
+  async #nextSample(): Promise<BigKeySample> {
+    const start = { ...START, cursor: this.#cursor };
+    const { cursor, sampled, keys } = await this.#advance(start, SAMPLE_KEYS);
+    this.#cursor = cursor;
+    return { sampled, keys };
+  }
+
+  async #advance(from: Progress, maxKeys: number): Promise<Progress> {
     const { send, clock, timers } = this.#deps;
+    const deadlineMs = clock.monotonicMs() + MAX_DURATION_MS;
     const flags = FLAG_PEEK | FLAG_WITH_META;
-    let keys: { key: string; bytes: number }[] = [];
-    let sampled = 0;
-    for (let pages = 0; pages < MAX_PAGES && sampled < SAMPLE_KEYS; pages++) {
-      const page = await scanLocally(send, { flags, cursor: this.#cursor, limit: PAGE_KEYS });
+    let { cursor, sampled } = from;
+    let keys = [...from.keys];
+    for (let pages = 0; pages < MAX_PAGES && sampled < maxKeys; pages++) {
+      const page = await scanLocally(send, { flags, cursor, limit: PAGE_KEYS });
       if (page === undefined) throw new Error('the store rejected the scan for big keys');
       const minBytes = keys[LISTED_KEYS - 1]?.bytes ?? -1;
       visitEntries(page, (body, start, end, _low, _high, bytes) => {
@@ -61,10 +92,10 @@ export class BigKeys {
         if (bytes > minBytes) keys.push({ key: sampledKey(body, start, end), bytes });
       });
       keys = keys.sort((a, b) => b.bytes - a.bytes).slice(0, LISTED_KEYS);
-      this.#cursor = page.cursor;
-      if (page.cursor === 0n || clock.monotonicMs() >= deadlineMs) break;
+      cursor = page.cursor;
+      if (cursor === 0n || clock.monotonicMs() >= deadlineMs) break;
       await sleep(timers, PAUSE_MS);
     }
-    return { sampled, keys };
+    return { cursor, sampled, keys, complete: cursor === 0n };
   }
 }

@@ -41,13 +41,13 @@ export class NodeDiagnostics {
   }
 
   collect(request: DiagnosticRequest): Promise<ByNode<Diagnostics[Topic]>> {
-    const { topic, scope, sinceMs, readable } = request;
+    const { topic, scope, sinceMs, scanId, readable } = request;
     const keys = new KeyScope(readable);
     return this.#gather(
       scope,
       // A report that no peer sends needs no room in an RPC response, and SLOWLOG needs all of it.
-      this.report(topic, sinceMs, scope === 'node' ? Number.POSITIVE_INFINITY : MAX_LIST_BYTES),
-      (peers) => this.#deps.rpc()?.callAll(peers, 'report', { topic, sinceMs }),
+      this.report(request, scope === 'node' ? Number.POSITIVE_INFINITY : MAX_LIST_BYTES),
+      (peers) => this.#deps.rpc()?.callAll(peers, 'report', { topic, sinceMs, scanId }),
       (report) => present(topic, report, keys),
     );
   }
@@ -94,11 +94,10 @@ export class NodeDiagnostics {
 
   /** This node's part. A peer that asks for it filters the keys for its client. */
   async report(
-    topic: Topic,
-    sinceMs: number,
+    { topic, sinceMs, scanId }: Pick<DiagnosticRequest, 'topic' | 'sinceMs' | 'scanId'>,
     maxBytes = MAX_LIST_BYTES,
   ): Promise<NodeReports[Topic]> {
     if (!Object.hasOwn(this.#reporter, topic)) throw new Error('unknown diagnostic');
-    return this.#reporter[topic](sinceMs, maxBytes);
+    return this.#reporter[topic](sinceMs, maxBytes, scanId);
   }
 }

@@ -14,6 +14,8 @@ export interface DiagnosticRequest {
   readonly topic: keyof Diagnostics;
   readonly scope: 'node' | 'cluster';
   readonly sinceMs: number;
+  /** Names a scan of all keys, for `bigkeys`. */
+  readonly scanId?: string | undefined;
   /** The prefixes of the keys that the caller may read. */
   readonly readable: readonly KeyPrefix[];
 }

@@ -3,6 +3,7 @@ import { sumOf } from '../../base/sum.js';
 import { type HotKey, hotKeyId } from '../../pipeline/hotKeys.js';
 import { SLOW_LOG_ENTRIES, type SlowRequest } from '../../pipeline/slowLog.js';
 import type { Diagnostics } from '../../protocol/http/diagnostics.js';
+import type { HitRatioEstimator } from '../../store/curve/estimator.js';
 import { type BigKeySample, BigKeys, type BigKeysDeps } from './bigKeys.js';
 import { HISTORY_INTERVAL_MS, type History, type HistoryRow } from './history.js';
 import { type InspectThreads, MAX_LISTED_CLIENTS } from './messages.js';
@@ -19,6 +20,8 @@ export interface NodeReports
   readonly history: { readonly interval_ms: number; readonly rows: readonly HistoryRow[] };
   readonly hotkeys: { readonly keys: readonly HotKey[] };
   readonly bigkeys: BigKeySample;
+  /** Its prefixes have one character for each byte. */
+  readonly prefixes: Diagnostics['prefixes'];
   readonly slowlog: { readonly threshold_ms: number; readonly requests: readonly SlowRequest[] };
 }
 
@@ -29,6 +32,7 @@ export interface NodeReporterDeps extends BigKeysDeps {
   readonly inspectThreads: InspectThreads;
   readonly slowlogThresholdMs: () => number;
   readonly databases: () => Diagnostics['databases'];
+  readonly readsByPrefix: HitRatioEstimator['readsByPrefix'];
   readonly logLines: () => Diagnostics['logs']['lines'];
   /** With the secret settings masked. */
   readonly settings: () => Diagnostics['config']['settings'];
@@ -68,7 +72,11 @@ function maskUrls(value: string): string {
 }
 
 export type NodeReporter = {
-  readonly [Name in Topic]: (sinceMs: number, maxBytes: number) => Promise<NodeReports[Name]>;
+  readonly [Name in Topic]: (
+    sinceMs: number,
+    maxBytes: number,
+    scanId?: string,
+  ) => Promise<NodeReports[Name]>;
 };
 
 export function createNodeReporter(deps: NodeReporterDeps): NodeReporter {
@@ -77,7 +85,11 @@ export function createNodeReporter(deps: NodeReporterDeps): NodeReporter {
   return {
     history: async (sinceMs) => ({ interval_ms: HISTORY_INTERVAL_MS, rows: history.rows(sinceMs) }),
     hotkeys: async () => ({ keys: hottest((await inspectThreads('hotkeys')).flat()) }),
-    bigkeys: () => bigKeys.sample(),
+    bigkeys: (_, __, scanId) => (scanId === undefined ? bigKeys.sample() : bigKeys.scan(scanId)),
+    async prefixes() {
+      const report = deps.readsByPrefix();
+      return { enabled: report !== undefined, window_ms: 0, prefixes: [], ...report };
+    },
     async slowlog(_, maxBytes) {
       const all = (await inspectThreads('slowlog')).flat();
       // The difference is taken in 32 bits, because the ids wrap around.

@@ -56,6 +56,8 @@ export interface Diagnostics {
   readonly hotkeys: Report<typeof schemas.HotKeys>;
   /** The largest of `sampled` keys, the largest first. */
   readonly bigkeys: Report<typeof schemas.BigKeys>;
+  /** Estimated from sampled reads of up to 15 minutes; `prefixReads.ts` adds up the nodes. */
+  readonly prefixes: Report<typeof schemas.PrefixReads>;
   /** The newest first. */
   readonly slowlog: Report<typeof schemas.SlowLog>;
   /** `total` counts all connections, of which `clients` has a limited number. */

@@ -67,6 +67,7 @@ const ROWS = {
   getHistory: ['GET', '/v1/diagnostics/history', 'history', 'monitor', 'route'],
   getHotKeys: ['GET', '/v1/diagnostics/hotkeys', 'hotkeys', 'monitor', 'route'],
   getBigKeys: ['GET', '/v1/diagnostics/bigkeys', 'bigkeys', 'monitor', 'route'],
+  getPrefixReads: ['GET', '/v1/diagnostics/prefixes', 'stats', 'monitor', 'route'],
   getSlowLog: ['GET', '/v1/diagnostics/slowlog', 'slowlog', 'monitor', 'route'],
   getDatabases: ['GET', '/v1/diagnostics/databases', 'stats', 'monitor', 'route'],
   getLiveRequests: ['GET', '/v1/diagnostics/requests', 'requests', 'monitor', 'route'],

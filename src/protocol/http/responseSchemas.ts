@@ -220,6 +220,9 @@ export const WhoAmI = z.object({
   user: string.nullable(),
   roles: strings,
   operations: strings.describe('The operations that the client may use for at least some keys.'),
+  readable: listOf({ prefix: string, databases: z.array(int) })
+    .optional()
+    .describe('The keys that the client may read. Absent if it may read all.'),
   node: string,
   // Null on a standalone node.
   cluster: string.nullable(),
@@ -349,11 +352,32 @@ export const History = byNode({
   }).describe('The oldest first. Operations are per second.'),
 });
 
+const hidden = int.optional().describe('The entries left out, whose keys the role may not read.');
+
 export const HotKeys = byNode({
+  hidden,
   keys: listOf({ ...SAMPLED_KEY, per_second: number, write_share: number }),
 });
 
-export const BigKeys = byNode({ sampled: int, keys: listOf({ ...SAMPLED_KEY, bytes: int }) });
+export const BigKeys = byNode({
+  sampled: int,
+  complete: z.boolean().optional().describe('With `scan`: whether it has seen all keys.'),
+  hidden,
+  keys: listOf({ ...SAMPLED_KEY, bytes: int }),
+});
+
+export const PrefixReads = byNode({
+  enabled: z.boolean().describe('False with `--hit-ratio-curve` off.'),
+  window_ms: int,
+  hidden,
+  prefixes: listOf({
+    prefix: string.describe('Empty for the keys that have no other row.'),
+    ...fields(int, 'database reads misses'),
+    causes: counts('never_stored expired evicted deleted').describe(
+      'The misses of a sample of the keys, by their cause.',
+    ),
+  }),
+});
 
 export const SlowLog = byNode({
   threshold_ms: number,
@@ -441,6 +465,11 @@ export const SettingsOutcome = z.object({
 
 export const RestoreSummary = counts('items restored older expired refused').extend({
   skipped: int.optional().describe('With `scope=node` in a cluster: the items of other nodes.'),
+  unselected: int.optional().describe('The items that `database` or `prefix` does not select.'),
+  strong_restored: int.optional().describe('The strong keys among `restored`.'),
+  strong_kept: int
+    .optional()
+    .describe('The strong keys that were left out, because they now have another value.'),
 });
 
 const algorithm = string.describe('`consistent-hashing` or `range`.');

@@ -152,6 +152,7 @@ export function adminRoutes(deps: RouteDeps) {
     getHistory: diagnostic('history'),
     getHotKeys: diagnostic('hotkeys'),
     getBigKeys: diagnostic('bigkeys'),
+    getPrefixReads: diagnostic('prefixes'),
     getSlowLog: diagnostic('slowlog'),
     getDatabases: diagnostic('databases'),
     getLiveRequests: get('getLiveRequests', parseMonitorRequest),

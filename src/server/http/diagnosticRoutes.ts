@@ -7,7 +7,7 @@ import type {
   MonitorRequest,
   PrefixRequest,
 } from '../../admin/diagnostics/messages.js';
-import { DATABASE_RULE, isDatabase } from '../../base/databases.js';
+import { DATABASE_RULE, databasesIn, isDatabase } from '../../base/databases.js';
 import { VERSION } from '../../base/version.js';
 import { badRequest } from '../../protocol/badRequest.js';
 import type { WhoAmI } from '../../protocol/http/diagnostics.js';
@@ -16,6 +16,7 @@ import { KEY_TYPES, kindOfKeyType } from '../../protocol/keyTypes.js';
 import { TYPE_EXPIRING_HASH } from '../../protocol/wire.js';
 import { ClientPrincipal, readableKeys, userOf } from '../../security/clientPrincipal.js';
 import type { Principal } from '../../security/principal.js';
+import { partsOf } from '../../security/roles.js';
 import type { ClusterView } from '../../topology/view.js';
 import type { Reply } from './exchange.js';
 import { parseDatabaseParameter, parseFlag } from './queryParameters.js';
@@ -33,10 +34,15 @@ function parseQuery(text: string, known: readonly string[]): URLSearchParams {
 export function whoAmIReply(principal: Principal, view: ClusterView): Reply {
   const client = principal instanceof ClientPrincipal ? principal : undefined;
   const permitted = HTTP_ROUTES.filter((route) => !client?.privileges.checkOperation(route));
+  const scope = readableKeys(principal);
+  const readable = scope.prefixes
+    .map(partsOf)
+    .map(([prefix, mask]) => ({ prefix, databases: databasesIn(mask) }));
   const body: WhoAmI = {
     user: client?.userName ?? null,
     roles: client?.privileges.roles ?? ['admin'],
     operations: [...new Set(permitted.map(({ name }) => name))],
+    ...(!scope.hasAllKeys && { readable }),
     node: view.name,
     cluster: view.topology?.name ?? null,
     version: VERSION,
@@ -81,17 +87,26 @@ export function parsePrefixRequest(text: string, principal: Principal): PrefixRe
   return { ...parseScan(query, principal), hasDetails: true, separator, isSample };
 }
 
+const TOPIC_PARAMETERS: { readonly [Topic in DiagnosticRequest['topic']]?: readonly string[] } = {
+  history: ['since'],
+  logs: ['since'],
+  bigkeys: ['scan'],
+};
+
 export function parseDiagnosticRequest(
   topic: DiagnosticRequest['topic'],
   text: string,
   principal: Principal,
 ): DiagnosticRequest {
-  const hasSince = topic === 'history' || topic === 'logs';
-  const query = parseQuery(text, hasSince ? ['scope', 'since'] : ['scope']);
+  const query = parseQuery(text, ['scope', ...(TOPIC_PARAMETERS[topic] ?? [])]);
   const scope = parseScope(text, 'cluster');
   const since = query.get('since') ?? '0';
   if (!/^\d{1,15}$/.test(since)) throw badRequest('since must be a time in Unix milliseconds');
-  return { topic, scope, sinceMs: Number(since), readable: readableKeys(principal).prefixes };
+  const scanId = query.get('scan') ?? undefined;
+  if (scanId !== undefined && !/^\w{1,32}$/.test(scanId))
+    throw badRequest('scan must be 1 to 32 letters or digits');
+  const readable = readableKeys(principal).prefixes;
+  return { topic, scope, sinceMs: Number(since), scanId, readable };
 }
 
 export function parseMonitorRequest(text: string, principal: Principal): MonitorRequest {

@@ -3,6 +3,7 @@
  * (Waldspurger et al., "Efficient MRC Construction with SHARDS", FAST 2015).
  *
  *   core, on any thread ─▶ ring ─▶ timer on this thread ─▶ simulation ─▶ window ─▶ curve
+ *                                        └▶ reads by prefix
  *
  * The miniature caches are created for the first sampled request, so an unused store has none.
  */
@@ -24,7 +25,8 @@ import {
 import { type ArenaStats, sumStats } from '../stats.js';
 import type { Store } from '../store.js';
 import { capacityOf, evictionsOf, Utilization } from './capacity.js';
-import { type SampledRequest, SampleReader } from './sampleReader.js';
+import { PrefixReads } from './prefixReads.js';
+import { type PickedRead, type SampledRequest, SampleReader } from './sampleReader.js';
 import { LOAD_PERIOD_MS, SamplingRate } from './samplingRate.js';
 import { Simulation } from './simulation.js';
 import { type Counts, type Fill, MIN_SAMPLED_READS, Window } from './window.js';
@@ -90,6 +92,7 @@ function isFilling(start: Fill, now: Fill): boolean {
 }
 
 export class HitRatioEstimator {
+  readonly #prefixes: PrefixReads;
   readonly #store: Store;
   readonly #options: EstimatorOptions;
   readonly #deps: EstimatorDeps;
@@ -104,6 +107,7 @@ export class HitRatioEstimator {
   /** On the monotonic clock. */
   #nextMeasureMs = 0;
   #periodEndMs = 0;
+  #lastStepMs = 0;
   /** Whether the simulation has run since it was last swept. */
   #needsSweep = false;
 
@@ -114,6 +118,7 @@ export class HitRatioEstimator {
     this.#readers = store.arenas.map((arena) => new SampleReader(arena));
     this.#rate = new SamplingRate(options.memoryBytes / options.itemBytes);
     this.#window = new Window(deps.clock.monotonicMs());
+    this.#prefixes = new PrefixReads(deps.clock);
     this.#clears = store.clearVersions;
   }
 
@@ -123,12 +128,16 @@ export class HitRatioEstimator {
   }
 
   start(): void {
+    for (const reader of this.#readers) reader.setPicking(true);
     this.#restart();
     this.#schedule(STEP_MS);
   }
 
   stop(): void {
-    for (const reader of this.#readers) reader.setRate(0);
+    for (const reader of this.#readers) {
+      reader.setRate(0);
+      reader.setPicking(false);
+    }
     this.#timer?.cancel();
     this.#timer = undefined;
     this.#simulation = undefined;
@@ -145,6 +154,13 @@ export class HitRatioEstimator {
       reads_per_second: Number(((1000 * counts.reads) / windowMs).toPrecision(6)),
       sampled_reads: counts.sampledReads,
     });
+  }
+
+  /** Undefined while it is stopped. It includes the requests since the last step. */
+  readsByPrefix(): ReturnType<PrefixReads['report']> | undefined {
+    if (this.#timer === undefined) return undefined;
+    this.#step();
+    return this.#prefixes.report();
   }
 
   #estimate(counts: Counts): { readonly state: CurveState; readonly ratios: number[] } {
@@ -186,11 +202,13 @@ export class HitRatioEstimator {
     }
   }
 
-  /** Returns whether any request was sampled. */
+  /** Returns whether any request was sampled or any key was read. */
   #step(): boolean {
     const nowMs = this.#deps.clock.monotonicMs();
     const { records, reads } = this.#window.current;
     this.#replayNewRecords();
+    for (const reader of this.#readers) reader.raisePickRate(nowMs - this.#lastStepMs);
+    this.#lastStepMs = nowMs;
     const newRecords = this.#window.current.records - records;
     this.#rate.countRecords(newRecords);
     this.#needsSweep ||= newRecords > 0;
@@ -201,7 +219,7 @@ export class HitRatioEstimator {
     if (this.#window.isMinuteOver(nowMs)) this.#endMinute(nowMs);
     if (this.#rate.update()) this.#restart();
     this.#followQuotas();
-    return newRecords > 0;
+    return isInUse;
   }
 
   /** All arenas together get the capacity of one ring, which bounds the time of a step. */
@@ -210,12 +228,18 @@ export class HitRatioEstimator {
     const nowMs = this.#deps.clock.nowMs();
     const replay = (request: SampledRequest): void => {
       (this.#simulation ?? this.#createSimulation()).replay(request, counts, nowMs);
+      this.#prefixes.follow(request);
       counts.replayed++;
     };
+    const count = (read: PickedRead): void => this.#prefixes.count(read);
     for (const reader of this.#readers) {
       counts.hits += reader.takeCount('hits');
       counts.misses += reader.takeCount('misses');
-      counts.records += reader.drain(Math.ceil(reader.capacity / this.#readers.length), replay);
+      counts.records += reader.drain(
+        Math.ceil(reader.capacity / this.#readers.length),
+        replay,
+        count,
+      );
     }
   }
 
@@ -223,6 +247,7 @@ export class HitRatioEstimator {
     const clears = this.#store.clearVersions;
     const targets = clears.flatMap((version, n) => (version > (this.#clears[n] ?? 0n) ? [n] : []));
     this.#clears = clears;
+    for (const target of targets) this.#prefixes.clear(target);
     if (targets.length > 0) this.#simulation?.clear(targets, this.#deps.clock.nowMs());
   }
 

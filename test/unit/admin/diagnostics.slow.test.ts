@@ -57,6 +57,7 @@ function createNode(overrides: Partial<DiagnosticsDeps> = {}) {
       databases: [],
     }),
     logLines: () => [],
+    readsByPrefix: () => undefined,
     settings: () => [],
     incompleteReason: () => undefined,
     rpc: () => undefined,
@@ -146,6 +147,47 @@ test('big keys are the live ones, are not counted as reads, and are cached', asy
   expect((await collect('bigkeys')).nodes[0].sampled).toBe(3);
 });
 
+test('a scan for big keys sees all keys, and resumes where its time has run out', async () => {
+  let nowMs = 0;
+  const clock = { nowMs: () => nowMs, monotonicMs: () => (nowMs += 600) };
+  const { run, diagnostics } = createNode({ clock });
+  for (let n = 0; n < 10; n++)
+    run(frameOf(...Array.from({ length: 500 }, (_, at) => set(at, `${n}:${at}`, 'x'))));
+  run(frameOf(set(0, 'large', 'x'.repeat(1000))));
+  const next = (scanId: string) => diagnostics.report({ topic: 'bigkeys', sinceMs: 0, scanId });
+  expect(await next('a')).toMatchObject({ complete: false });
+  for (let n = 0; n < 20; n++) await next('a');
+  expect(await next('a')).toMatchObject({ complete: true, sampled: 5001 });
+  expect(await next('a')).toHaveProperty('keys.0', { key: 'large', bytes: 1000 });
+  expect(await next('b')).toMatchObject({ complete: false });
+});
+
+test('a role sees only the prefixes of which it may read all keys', async () => {
+  const causes = { never_stored: 0, expired: 0, evicted: 0, deleted: 0 };
+  const rows = [
+    ['', 0],
+    ['shop:', 0],
+    ['shop:cart:', 0],
+    ['shop:cart:', 1],
+    ['', 2],
+  ] as const;
+  const prefixes = rows.map(([prefix, database]) => ({
+    prefix,
+    database,
+    reads: 1,
+    misses: 0,
+    causes,
+  }));
+  const { diagnostics } = createNode({ readsByPrefix: () => ({ window_ms: 1, prefixes }) });
+  const readable = [
+    ['shop:cart:', 0b1],
+    ['', 0b100],
+  ] as const;
+  const request = { topic: 'prefixes', scope: 'node', sinceMs: 0, readable } as const;
+  const { nodes } = await diagnostics.collect(request);
+  expect(nodes).toMatchObject([{ hidden: 3, prefixes: [prefixes[2], prefixes[4]] }]);
+});
+
 test('a member that is down is not asked, and one that is silent is reported', async () => {
   const callAll = vi.fn(async (_ids: readonly string[]) => new Map());
   const { view, collect } = createNode({ rpc: () => ({ call: vi.fn(), callAll }) });
@@ -165,7 +207,7 @@ test('a report fits an RPC response, and hides credentials in URLs', async () =>
       { name: 'url', value: url, after_restart: url, origin: 'flag', dynamic: false, help: '' },
     ],
   });
-  const { length } = JSON.stringify(await diagnostics.report('logs', 0));
+  const { length } = JSON.stringify(await diagnostics.report({ topic: 'logs', sinceMs: 0 }));
   expect([length > 10_000, length < RPC_BODY_MAX]).toEqual([true, true]);
   const [{ value, after_restart }] = (await collect('config')).nodes[0].settings;
   expect(value).toBe('https://********@host/path?********');
@@ -180,7 +222,7 @@ test('the slow log is cut only for a peer, so that SLOWLOG has all of it', async
   const request = { topic: 'slowlog', scope: 'node', sinceMs: 0, readable: [''] } as const;
   const { nodes } = await diagnostics.collect(request);
   expect(nodes[0]).toHaveProperty('requests.length', SLOW_LOG_ENTRIES);
-  const sent = await diagnostics.report('slowlog', 0);
+  const sent = await diagnostics.report(request);
   expect(sent).not.toHaveProperty('requests.length', SLOW_LOG_ENTRIES);
 });
 

@@ -33,7 +33,7 @@ describe('arena geometry', () => {
     const repairBytes = 16_384 * 8 + MIB + 2 * MIB;
     // The static data, a workspace for each lane, and the large staging area.
     const engineBytes = 128 * 1024 + 3 * 8 * MIB + 64 * MIB;
-    const requiredBytes = 256 * MIB + 3 * laneBytes + repairBytes + engineBytes + 65_536;
+    const requiredBytes = 256 * MIB + 3 * laneBytes + repairBytes + engineBytes + 3 * 65_536;
     expect(geometry.pages * PAGE_BYTES).toBeGreaterThanOrEqual(requiredBytes);
     expect(geometry.pages * PAGE_BYTES).toBeLessThan(requiredBytes + 65_536);
   });

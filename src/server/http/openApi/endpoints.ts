@@ -376,7 +376,13 @@ const MONITORING = {
   whoAmI: read('Get the user and permissions of the client', 'WhoAmI'),
   getHistory: read('Get recent load', 'History', SCOPE, SINCE),
   getHotKeys: read('List the most used keys', 'HotKeys', SCOPE),
-  getBigKeys: read('List the largest keys', 'BigKeys', SCOPE),
+  getBigKeys: read(
+    'List the largest keys',
+    'BigKeys',
+    SCOPE,
+    query('scan', 'Any new name. Each request with it continues one scan of all keys.'),
+  ),
+  getPrefixReads: read('Get the reads and misses of each key prefix', 'PrefixReads', SCOPE),
   getSlowLog: read('List slow requests', 'SlowLog', SCOPE),
   getDatabases: read('Get the usage of each database', 'Databases', SCOPE),
   getLiveRequests: read(
@@ -423,6 +429,9 @@ const BACKUPS = {
     parameters: [
       { ...SCOPE, description: 'All items, or only the keys that this node owns.' },
       flag('merge', 'Keeps the versions of the items, so that newer values stay.'),
+      query('database', 'Only the keys of this database, and no strong keys.', { type: 'integer' }),
+      query('prefix', 'Only the keys that start with it.'),
+      flag('overwrite_strong', 'Sets existing strong keys back to their values in the backup.'),
     ],
     body: BACKUP,
     responses: { 200: ['All items were processed.', 'RestoreSummary'] },

@@ -2,6 +2,7 @@
 import { describe, expect, it, vi } from 'vitest';
 import { storedKey } from '../../../../src/base/databases.js';
 import { seededRandom } from '../../../../src/base/random.js';
+import { combinePrefixReads } from '../../../../src/protocol/http/prefixReads.js';
 import { Arena } from '../../../../src/store/arena.js';
 import { HitRatioEstimator } from '../../../../src/store/curve/estimator.js';
 import type { StoreOptions } from '../../../../src/store/store.js';
@@ -242,5 +243,54 @@ describe('HitRatioEstimator', () => {
     create.mockRestore();
     expect(app.estimator.curve().state).toBe('off');
     expect(app.log.warn).toHaveBeenCalledOnce();
+  });
+});
+
+describe('the reads by prefix', () => {
+  function reportOf({ estimator }: Application) {
+    const node = { enabled: true, window_ms: 0, prefixes: [], ...estimator.readsByPrefix() };
+    const { summary, prefixes } = combinePrefixReads([node]);
+    return { summary, rows: Object.fromEntries(prefixes.map((row) => [row.prefix, row])) };
+  }
+
+  it('tell the causes of misses apart', () => {
+    const app = new Application();
+    const miss = (keys: readonly Key[]) => app.rig.run(keys.map((key) => ({ op: OP.GET, key })));
+    const cleared = keysOf('cleared', 20).map((key) => storedKey(3, bytesOf(key)));
+    app.write(keysOf('evicted', 20));
+    for (let n = 0; n < 20; n++) app.write(keysOf(`filler:${1000 + n}`, BATCH_KEYS));
+    app.write(keysOf('expired', 20), { ttlMs: 1500 });
+    app.write([...keysOf('deleted', 20), ...cleared]);
+    for (const key of keysOf('deleted', 20)) deleteKey(app, key);
+    app.rig.run([{ op: OP.CLEAR, encoding: 4 }]);
+    app.wait(5000);
+    miss([...['evicted', 'expired', 'deleted', 'new'].flatMap((it) => keysOf(it, 20)), ...cleared]);
+    app.wait(1000);
+    expect(reportOf(app).rows).toMatchObject({
+      'evicted:': { causes: { evicted: 1 } },
+      'expired:': { causes: { expired: 1 } },
+      'deleted:': { causes: { deleted: 1 } },
+      'cleared:': { database: 3, causes: { deleted: 1 } },
+      'new:': { hit_ratio: 0, causes: { never_stored: 1 } },
+    });
+    app.wait(15 * 60_000);
+    expect(reportOf(app)).toEqual({ summary: expect.stringMatching(/^No key was read/), rows: {} });
+  });
+
+  it('count one hot key as well as many cold ones, and name the cause', () => {
+    const app = new Application();
+    app.write(['product:1']);
+    for (let n = 0; n < 200; n++) {
+      const keys = keysOf(`search:${1000 + n}`, 100).flatMap((key) => [key, 'product:1']);
+      app.rig.run(keys.map((key) => ({ op: OP.GET, key, flags: FLAG.NO_VALUE })));
+      app.wait(50);
+    }
+    const { summary, rows } = reportOf(app);
+    const reads = expect.toSatisfy((count) => Math.abs(count - 20_000) < 3000);
+    expect(rows).toMatchObject({
+      'product:': { reads, hit_ratio: 1 },
+      'search:': { reads, hit_ratio: 0 },
+    });
+    expect(summary).toMatch(/"search:" cause 100% of the misses.*never stored/);
   });
 });

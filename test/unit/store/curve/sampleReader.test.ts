@@ -85,10 +85,11 @@ describeBuilds('the sample of keys', (open) => {
     rig.get(key);
     const requests = take();
     const item = { database: 3, id: requests[0]?.id, bytes: ITEM_BYTES + 2, ttlMs: 1000 };
+    const stored = { ...item, name: '', timeMs: rig.nowMs + 600 };
     expect(requests).toEqual([
-      { ...item, event: MISS, bytes: 0, ttlMs: 0 },
-      { ...item, event: WRITE },
-      { ...item, event: HIT },
+      { ...item, event: MISS, bytes: 0, ttlMs: 0, name: 'k', timeMs: rig.nowMs - 400 },
+      { ...stored, event: WRITE },
+      { ...stored, event: HIT },
     ]);
   });
 
