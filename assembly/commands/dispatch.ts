@@ -89,7 +89,7 @@ function flagsFor(op: u32): u32 {
     case OP_MERGE: return MERGE_FLAGS;
     case OP_SCAN: return SCAN_FLAGS;
     case OP_CLEAR:
-    case OP_PURGE: return FLAG_VERSION;
+    case OP_PURGE: return FLAG_VERSION | FLAG_IF_ABSENT;
     case OP_LEASE: return LEASE_FLAGS;
     case OP_FILL: return FILL_FLAGS;
     default: return isTierOperation(op) ? TIER_FLAGS : 0;

@@ -207,7 +207,8 @@ export function putPending(id: Id, isPending: bool, timeMs: u64, count: u64): vo
   if (!isOwn) putMember(withId(ownedPrefix(), id), 0);
   const at = putMember(withId(groupPrefix(SECTION_PENDING), id), PENDING_BYTES + consumerLength);
   store<u64>(at, timeMs);
-  store<u64>(at, count, 8);
+  // The highest count marks a poison entry in Redis, and a further delivery must keep it.
+  store<u64>(at, min<u64>(count, u64(i64.MAX_VALUE)), 8);
   copyVectors(at + PENDING_BYTES, workspace + W_CONSUMER, consumerLength);
 }
 

@@ -4,7 +4,7 @@ import type { Readable, Writable } from 'node:stream';
 import { Command } from 'commander';
 import type { Config } from '../config/config.js';
 import { EXIT } from './exitCodes.js';
-import { jsonText } from './formatValue.js';
+import { escapeControls, jsonText } from './formatValue.js';
 
 export type Output = Writable & { readonly isTTY?: boolean };
 export type Input = Readable & { readonly isTTY?: boolean };
@@ -67,9 +67,9 @@ export class CliCommand extends Command {
   }
 }
 
-/** Writes a line of results to stdout. */
-export function print(context: Context, line: string): void {
-  context.stdout.write(`${line}\n`);
+/** Writes a line of results to stdout. It may quote stored text, which no terminal must obey. */
+export function print({ stdout }: Context, line: string): void {
+  stdout.write(`${stdout.isTTY ? escapeControls(line) : line}\n`);
 }
 
 /** Applies stdout backpressure, so that output does not accumulate in memory. */
@@ -79,7 +79,7 @@ export async function waitForDrain({ stdout }: Context): Promise<void> {
 
 /** Writes a diagnostic line to stderr. */
 export function warn(context: Context, line: string): void {
-  context.stderr.write(`${line}\n`);
+  context.stderr.write(`${escapeControls(line)}\n`);
 }
 
 /** Prints `json` with `--json`, and otherwise `text`, if there is one. */
@@ -93,4 +93,20 @@ export function printNegative(shell: Shell, json: unknown, reason: string): void
   if (shell.flags.json) print(shell, jsonText(json));
   else warn(shell, `orlop: ${reason}`);
   shell.setExitCode(EXIT.negative);
+}
+
+/**
+ * Says which parts of its job a command has left out, and why. If there are any, the exit code is
+ * 1, so that 0 always means that the whole job is done.
+ */
+export function reportOmissions(shell: Shell, omissions: readonly string[]): void {
+  if (omissions.length === 0) return;
+  if (shell.flags.json) warn(shell, jsonText({ incomplete: omissions }));
+  else for (const omission of omissions) warn(shell, `orlop: incomplete: ${omission}`);
+  shell.setExitCode(EXIT.negative);
+}
+
+/** The omission of a command that needs an answer from each node; empty if all have answered. */
+export function silentNodes(nodes: readonly string[]): string[] {
+  return nodes.length === 0 ? [] : [`no response from ${nodes.join(', ')}`];
 }

@@ -4,7 +4,7 @@
  */
 export const EXIT = {
   ok: 0,
-  /** A negative result: key not found, condition not met, keys left out, or damage found. */
+  /** A negative result: key not found, condition not met, a job partly done, or damage. */
   negative: 1,
   /** Invalid command, flag or configuration. */
   usage: 2,
@@ -26,8 +26,8 @@ export const EXIT = {
 export type ExitCode = (typeof EXIT)[keyof typeof EXIT];
 
 export const EXIT_CODES_HELP = `Exit codes:
-  0   success
-  1   negative result: key not found, condition not met, keys left out, or damage found
+  0   the whole job is done
+  1   negative result: key not found, condition not met, a job partly done, or damage found
   2   invalid command, flag or configuration
   3   no node reachable, or the request timed out
   4   the node rejected the request or failed (token, size, memory, type)

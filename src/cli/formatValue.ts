@@ -1,6 +1,8 @@
 /** Formats values for terminals, pipes, files and JSON output. */
 import { toJsonText } from '../base/json.js';
+import { systemRandom } from '../base/random.js';
 import { formatSize } from '../base/sizes.js';
+import { readText } from '../protocol/text.js';
 import type { TypedValue } from '../protocol/typedValue.js';
 import { decodeValue } from '../protocol/value.js';
 import { ENCODING_JSON, ENCODING_MSGPACK, ENCODING_UTF8 } from '../protocol/wire.js';
@@ -14,9 +16,36 @@ export interface JsonValue {
 /** Control characters that `JSON.stringify` does not escape but some terminals interpret. */
 const BARE_CONTROLS = /[\x7f-\x9f]/g;
 
+/** The strings, numbers and white space of a valid JSON text. */
+const JSON_TOKENS = /"[^"\\]*(?:\\.[^"\\]*)*"|[-\d][\d.eE+-]*|\s+/g;
+
+/** Finds a number in a valid JSON text that would change by being parsed and written again. */
+export function inexactNumberIn(json: string): string | undefined {
+  for (const [token] of json.matchAll(JSON_TOKENS)) {
+    const isUnsafe = /^-?\d+$/.test(token) && !Number.isSafeInteger(Number(token));
+    if (isUnsafe || Math.abs(Number(token)) === Infinity) return token;
+  }
+  return undefined;
+}
+
+/** Marks the strings that `jsonText` replaces with a stored document. No value can guess it. */
+const VERBATIM = Buffer.from(systemRandom.bytes(16)).toString('hex');
+const VERBATIM_STRINGS = new RegExp(`"${VERBATIM}([^"]*)"`, 'g');
+
+/** Like `decodedValue`, but only for `jsonText`, which then prints every digit of stored JSON. */
+export function exactValue(value: TypedValue): unknown {
+  const decoded = decodedValue(value);
+  const json = value.encoding === 'json' ? readText(value.data) : '';
+  if (inexactNumberIn(json) === undefined) return decoded;
+  const line = json.replace(JSON_TOKENS, (token) => token.trim());
+  return { toJSON: () => VERBATIM + Buffer.from(line).toString('base64') };
+}
+
 /** Serializes any value to JSON that is safe to print on a terminal. */
 export function jsonText(value: unknown, indent = 0): string {
-  const text = toJsonText(value, indent);
+  const text = toJsonText(value, indent).replace(VERBATIM_STRINGS, (_, base64: string) =>
+    Buffer.from(base64, 'base64').toString(),
+  );
   return text.replace(BARE_CONTROLS, (char) => `\\u00${char.charCodeAt(0).toString(16)}`);
 }
 

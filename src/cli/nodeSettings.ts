@@ -5,7 +5,15 @@ import type { ByNode, Diagnostics, SettingsOutcome } from '../protocol/http/diag
 import { ROUTE_BY_ID } from '../protocol/http/httpRoutes.js';
 import { groupSettings } from '../protocol/http/settingGroups.js';
 import { addConnectionFlags, type ConnectionFlags } from './connectionFlags.js';
-import { type CliCommand, print, printResult, type Shell, warn } from './context.js';
+import {
+  type CliCommand,
+  print,
+  printResult,
+  reportOmissions,
+  type Shell,
+  silentNodes,
+  warn,
+} from './context.js';
 import { EXIT } from './exitCodes.js';
 import { jsonText } from './formatValue.js';
 import { fetchFromAnyNode, fetchFromNode, pickReachableNode } from './nodeHttp.js';
@@ -31,6 +39,7 @@ async function get(shell: Shell<Flags>, texts: readonly string[]): Promise<void>
   const names = texts.map(parseSettingName);
   const all = await fetchFromAnyNode<Report>(ROUTE_BY_ID.getSettings.path, shell);
   const report = select(all, names, shell.flags.node);
+  reportOmissions(shell, silentNodes(report.unreachable));
   if (report.nodes.length === 0) shell.setExitCode(EXIT.connection);
   if (shell.flags.json) return print(shell, jsonText(report));
   const rows = groupSettings(report.nodes).flatMap(({ name, dynamic, variants }) =>
@@ -45,8 +54,6 @@ async function get(shell: Shell<Flags>, texts: readonly string[]): Promise<void>
   );
   const titles = ['SETTING', 'VALUE', 'ORIGIN', 'NODES', 'CHANGES', 'AFTER RESTART'];
   print(shell, formatTable([titles, ...rows]));
-  if (report.unreachable.length > 0)
-    warn(shell, `no response from ${report.unreachable.join(', ')}`);
 }
 
 async function change(settings: SettingsChange, shell: Shell<Flags>): Promise<void> {

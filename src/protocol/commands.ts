@@ -239,7 +239,7 @@ export const COMMANDS: readonly Command[] = [
     access: 'write',
     category: 'admin',
     permission: PERMISSION.merge,
-    flags: FLAG_VERSION,
+    flags: FLAG_VERSION | FLAG_IF_ABSENT,
     key: 'required',
   }),
   command(OP_READ_CALL, 'read_call', {

@@ -142,7 +142,7 @@ it("writes the output of the client's serializers, and names what it leaves out"
   );
 });
 
-it('warns of strong keys', async () => {
+it('exits with 1 if it leaves out strong keys that were selected', async () => {
   const client = connect(node.url, { timeoutMs: 30_000 });
   onTestFinished(async () => {
     await client.strong.del('config');
@@ -150,10 +150,11 @@ it('warns of strong keys', async () => {
   });
   await client.strong.set('config', 1);
   const stderr = expect.stringContaining('strong keys are not exported, and there are some');
-  expect(await run()).toMatchObject({ code: 0, exported: 0, stderr });
+  expect(await run()).toMatchObject({ code: 1, exported: 0, stderr });
+  expect(await run(['export', server.url, '--database', '0'])).toMatchObject({ code: 0 });
 });
 
-it('copies the databases that its user may list, and names the others', async () => {
+it('exits with 0 only if its user may read all keys that were selected', async () => {
   const file = join(tempDir(), 'users.yaml');
   const roles = 'roles:\n  shop:\n    - {allow: [read, write], databases: [1], prefixes: [a]}\n';
   writeFileSync(file, `${roles}users: {}\n`, { mode: 0o600 });
@@ -164,8 +165,10 @@ it('copies the databases that its user may list, and names the others', async ()
   const asShop = (...args: string[]) =>
     run([...args, '--auth-token-file', `${file}.key`], secured.url);
   await asShop('set', 'a', '1', '--database', '1');
-  const stderr = expect.stringContaining('may not list are not exported: 0, 2, 3');
-  expect(await asShop('export', server.url)).toMatchObject({ code: 0, exported: 1, stderr });
+  const stderr = expect.stringContaining('may not read all keys of databases 0, 1, 2');
+  expect(await asShop('export', server.url)).toMatchObject({ code: 1, exported: 1, stderr });
+  expect(await asShop('export', `${server.url}/1`)).toMatchObject({ code: 1 });
+  expect(await asShop('export', `${server.url}/1`, '--match', 'a*')).toMatchObject({ code: 0 });
   expect(await asShop('export', `${server.url}/0`)).toMatchObject({ code: 4 });
 });
 

@@ -1,6 +1,6 @@
 /** `orlop import` from real Redis servers. */
 import { once } from 'node:events';
-import { type AddressInfo, createServer } from 'node:net';
+import { type AddressInfo, connect, createServer } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import { DatabaseMap } from '../../src/cli/import/databaseMap.js';
@@ -60,30 +60,25 @@ afterAll(async () => {
 });
 
 describe('orlop import', () => {
-  it(
-    'says how many keys did not fit, and exits with 1 only if a quota refused them',
-    VARIANT,
-    async () => {
-      const small = await startServer({
-        flags: ['--memory', '16mb', '--quota', '1=64kb:noeviction'],
-      });
-      onTestFinished(async () => void (await small.stop()));
-      const value = 'v'.repeat(20_000);
-      await source.pipeline(Array.from({ length: 1000 }, (_, n): RespCommand => ['SET', n, value]));
-      const run = (...flags: string[]) =>
-        orlop(['import', redis.url, '--url', small.url, '--timeout', '30s', ...flags]);
-      expect(await run()).toMatchObject({
-        code: 0,
-        stdout: expect.stringMatching(
-          /^imported 1000 keys\nmemory is full: \d{3} keys were evicted/,
-        ),
-      });
-      expect(await run('--map', '0:1')).toMatchObject({
-        code: 1,
-        stdout: expect.stringMatching(/^imported 3 keys\nskipped 997 for which a quota/),
-      });
-    },
-  );
+  it('says how many keys did not fit, and exits with 1', VARIANT, async () => {
+    const small = await startServer({
+      flags: ['--memory', '16mb', '--quota', '1=64kb:noeviction'],
+    });
+    onTestFinished(async () => void (await small.stop()));
+    const value = 'v'.repeat(20_000);
+    await source.pipeline(Array.from({ length: 1000 }, (_, n): RespCommand => ['SET', n, value]));
+    const run = (...flags: string[]) =>
+      orlop(['import', redis.url, '--url', small.url, '--timeout', '30s', ...flags]);
+    expect(await run()).toMatchObject({
+      code: 1,
+      stdout: 'imported 1000 keys\n',
+      stderr: expect.stringMatching(/incomplete: memory is full: \d{3} keys were evicted/),
+    });
+    expect(await run('--map', '0:1')).toMatchObject({
+      code: 1,
+      stdout: expect.stringMatching(/^imported 3 keys\nskipped 997 for which a quota/),
+    });
+  });
 
   it('copies every type with its TTL, byte for byte', async () => {
     const many = Array.from({ length: 3000 }, (_, at): RespCommand => ['SET', `key:${at}`, at]);
@@ -462,6 +457,41 @@ describe('orlop import', () => {
     }
   });
 
+  it('reads a source that lists no databases and tells no sizes, but no Sentinel', async () => {
+    const many = Array.from({ length: 300 }, (_, n) => `${n}`.padEnd(100));
+    await source.pipeline([
+      ['SET', 'small', 1],
+      ['SET', 'string', many.join()],
+      ['HSET', 'hash', ...many],
+      ['RPUSH', 'list', ...many],
+      ['SADD', 'set', ...many],
+      ['ZADD', 'zset', ...many.flatMap((it) => [0, it])],
+      ...many.map((it): RespCommand => ['XADD', 'stream', '*', 'field', it]),
+      ['SELECT', 3],
+      ['HSET', 'other', 'a', 1],
+      ['SELECT', 0],
+    ]);
+    let mode = 'standalone';
+    // The replacements keep the lengths of the strings.
+    const relay = createServer((client) => {
+      const server = connect(redis.port, '127.0.0.1').setEncoding('latin1');
+      for (const socket of [client, server]) socket.on('error', () => undefined);
+      client.setEncoding('latin1').on('close', () => server.destroy());
+      client.on('data', (text: string) =>
+        server.write(text.replaceAll('keyspace', 'xxxxxxxx').replaceAll('MEMORY', 'XXXXXX')),
+      );
+      server.on('data', (text: string) => client.write(text.replace('standalone', mode), 'latin1'));
+    }).listen(0, '127.0.0.1');
+    onTestFinished(() => void relay.close());
+    await once(relay, 'listening');
+    const url = `redis://127.0.0.1:${(relay.address() as AddressInfo).port}`;
+    const { code, stdout } = await importFrom(url, ['--max-size', '10kb']);
+    expect([code, JSON.parse(stdout)]).toEqual([1, { imported: 2, skipped: { 'too large': 6 } }]);
+    mode = 'sentinel  ';
+    const stderr = expect.stringContaining('is a Sentinel');
+    expect(await importFrom(url)).toMatchObject({ code: 2, stderr });
+  });
+
   it('gives up on a source that does not reply', async () => {
     const silent = createServer((socket) => socket.resume().on('error', () => undefined));
     await once(silent.listen(0, '127.0.0.1'), 'listening');
@@ -617,6 +647,27 @@ describe('orlop import --follow', () => {
   );
 
   // A second copy could run after a later part or value, and undo it.
+  it('copies what consumers have done, and the highest delivery count stays', async () => {
+    const highest = String(2n ** 63n - 1n);
+    await source.pipeline([
+      ['XGROUP', 'CREATE', 'jobs', 'g', '$', 'MKSTREAM'],
+      ['XADD', 'jobs', '1-0', 'a', 1],
+      ['XADD', 'jobs', '2-0', 'a', 2],
+    ]);
+    const run = follow(redis.url, node.url);
+    await run.next(/^safe to switch: .* 1 stream once more/m);
+    await source.pipeline([
+      ['XREADGROUP', 'GROUP', 'g', 'c', 'STREAMS', 'jobs', '>'],
+      ['XACK', 'jobs', 'g', '1-0'],
+      ['XCLAIM', 'jobs', 'g', 'c', 0, '2-0', 'RETRYCOUNT', highest],
+    ]);
+    expect(await run.stop()).toMatchObject({ code: 0, summary: EQUAL });
+    expect(await target.call('XREADGROUP', 'GROUP', 'g', 'c', 'STREAMS', 'jobs', '>')).toBeNull();
+    await target.call('XAUTOCLAIM', 'jobs', 'g', 'd', 0, '0');
+    const pending = await target.raw('XPENDING', 'jobs', 'g', '-', '+', 10);
+    expect(pending).toMatch(new RegExp(`^\\*1\r\n.*2-0.*:${highest}\r\n$`, 's'));
+  });
+
   it('does not send a write again while a slow node may still run it', async () => {
     const connection = { url: cluster.at(0).url, urls: [], token: undefined, tls: undefined };
     const client = new RawClient({ ...connection, timeoutMs: 30_000 });

@@ -64,6 +64,15 @@ describe('set and get', () => {
     expect(readFileSync(to).equals(bytes)).toBe(true);
   });
 
+  it('never change an integer or a byte', async () => {
+    const document = '{"id":9007199254740993}';
+    expect(await run(['set', 'id', document, '--as', 'data'])).toMatchObject({ code: 2 });
+    await run(['set', 'id', document, '--as', 'json']);
+    expect((await run(['get', 'id', '--json'])).stdout).toContain(`"value":${document}`);
+    await run(['set', 'id', '-'], { stdin: Uint8Array.of(0xff, 0x1b) });
+    expect([...(await run(['call', 'GET', 'id'])).bytes]).toEqual([0xff, 0x1b]);
+  });
+
   it('round-trip structured data and piped text with --as', async () => {
     await run(['set', 'data', '{"a":[1,null,"é"]}', '--as', 'data']);
     expect(JSON.parse((await run(['get', 'data'])).stdout)).toEqual({ a: [1, null, 'é'] });

@@ -197,14 +197,17 @@ it('a load that a quota refuses in part says how much, and exits with 1', async 
   onTestFinished(() => setQuota('4=64kb:noeviction,5=1mb:volatile'));
   await setQuota('6=32kb:noeviction');
   for (const [load, refusals] of [
-    [['restore', file], /; \d+ rejected as too large, over a quota/],
-    [['warm', '--from', file], /skipped \d+ for which a quota or the memory has no room/],
+    [['restore', file], /incomplete: \d+ rejected as too large, over a quota/],
+    [
+      ['warm', '--from', file],
+      /incomplete: skipped \d+ keys for which a quota or the memory has no room/,
+    ],
   ] as const) {
     await waitFor(async () => {
       await client.clear({ all: true });
       expect(await cli(...load)).toMatchObject({
         code: 1,
-        stdout: expect.stringMatching(refusals),
+        stderr: expect.stringMatching(refusals),
       });
     });
   }

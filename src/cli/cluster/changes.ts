@@ -12,7 +12,13 @@ import {
   type ConnectionFlags,
   resolveConnection,
 } from '../connectionFlags.js';
-import { type CliCommand, printResult, type Shell } from '../context.js';
+import {
+  type CliCommand,
+  printResult,
+  reportOmissions,
+  type Shell,
+  silentNodes,
+} from '../context.js';
 import { fetchFromNode, type NodeRequest, pickReachableNode } from '../nodeHttp.js';
 import { parseCount } from '../numbers.js';
 import { NODES_PATH } from './views.js';
@@ -25,12 +31,20 @@ async function send(path: string, request: NodeRequest, shell: ClientShell) {
   return fetchFromNode(path, await pickReachableNode(NODES_PATH, shell), request);
 }
 
-/** Sends a change and prints the result. */
+/** Sends a change and prints the result. A response without a topology is a pending change. */
 async function applyChange(path: string, request: NodeRequest, shell: ClientShell): Promise<void> {
   const response = await send(path, request, shell);
   const { message, topology_version: version, migrating } = response;
   const state = `topology ${version}${migrating === true ? ', migrating' : ''}`;
   printResult(shell, response, typeof message === 'string' ? message : state);
+  const advice = 'it may still be; "orlop cluster status" shows the members and their majority';
+  if (version === undefined) reportOmissions(shell, [`the change is not committed, but ${advice}`]);
+}
+
+/** Makes a node begin to join or leave, which goes on in the background. */
+async function begin(path: string, request: NodeRequest, shell: ClientShell): Promise<void> {
+  const response = await send(path, request, shell);
+  printResult(shell, response, String(response.message));
 }
 
 function post(path: string, body: object, shell: ClientShell): Promise<void> {
@@ -63,10 +77,12 @@ async function setRate(shell: ClientShell, size: string, percent?: string): Prom
     percent === undefined ? undefined : parseCount(percent, 'the threshold', MAX_THRESHOLD);
   const request = { method: 'POST', body: { rate, threshold } };
   const response = await send('/cache/cluster/rebalance', request, shell);
-  const unconfirmed = Array.isArray(response.unconfirmed) ? response.unconfirmed.join(', ') : '';
-  const missed = unconfirmed === '' ? '' : `; not acknowledged by ${unconfirmed}`;
-  const text = `${formatSize(rate)} per second, threshold ${response.threshold} %${missed}`;
+  const text = `${formatSize(rate)} per second, threshold ${response.threshold} %`;
   printResult(shell, response, text);
+  reportOmissions(
+    shell,
+    silentNodes(Array.isArray(response.unconfirmed) ? response.unconfirmed : []),
+  );
 }
 
 /** Removes a member that is down. */
@@ -98,7 +114,7 @@ export async function leaveCluster(shell: Shell<RemovalFlags>): Promise<void> {
     throw new InputError('--url must name exactly one node to leave');
   }
   const { self } = await fetchFromNode<MembersDocument>(NODES_PATH, shell);
-  await applyChange(removalPath(self, shell.flags), { method: 'DELETE' }, shell);
+  await begin(removalPath(self, shell.flags), { method: 'DELETE' }, shell);
 }
 
 const FORCE = ['--force', 'remove it even if keys lose a copy, or their only one'] as const;
@@ -118,7 +134,7 @@ function definePlacementChanges(cluster: CliCommand): void {
         throw new InputError(`"${address}" is not an address: expected HOST:GOSSIP_PORT`);
       }
       const body = { address, discard_strong_keys: shell.flags.discardStrongKeys };
-      return post(NODES_PATH, body, shell);
+      return begin(NODES_PATH, { method: 'POST', body }, shell);
     });
   subcommand(cluster, 'set-weight', 'set the weight of a node')
     .description('Sets the weight of a member: its share of the data relative to the others.')

@@ -192,7 +192,8 @@ export async function watchStatus(shell: ClientShell): Promise<void> {
     if (shell.flags.json) print(shell, jsonText(status));
     else {
       const { migration } = await fetchPartitioning(shell);
-      print(shell, clear + statusText(status));
+      shell.stdout.write(clear);
+      print(shell, statusText(status));
       if (migration) print(shell, progressBar(migration.done, migration.total, migration.bytes));
     }
     await sleep(systemTimers, WATCH_MS);

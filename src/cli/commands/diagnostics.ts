@@ -1,14 +1,24 @@
 /** `orlop hotkeys`, `bigkeys`, `slowlog` and `clients`: the diagnostics of all nodes as a table. */
 import { formatDuration } from '../../base/durations.js';
+import { systemRandom } from '../../base/random.js';
+import { OrlopError } from '../../protocol/errors.js';
 import type { ByNode, Diagnostics, OptionalKey } from '../../protocol/http/diagnostics.js';
+import { HIDDEN_KEYS_NOTE } from '../../protocol/http/omissions.js';
 import { addConnectionFlags, type ConnectionFlags, scopeOption } from '../connectionFlags.js';
-import { type CliCommand, print, type Shell, warn } from '../context.js';
+import {
+  type CliCommand,
+  print,
+  reportOmissions,
+  type Shell,
+  silentNodes,
+  warn,
+} from '../context.js';
 import { jsonText, printable } from '../formatValue.js';
 import { fetchFromAnyNode } from '../nodeHttp.js';
 import { formatTable } from '../table.js';
 
 type Topic = 'hotkeys' | 'bigkeys' | 'slowlog' | 'clients';
-type Flags = ConnectionFlags & { readonly scope: string };
+type Flags = ConnectionFlags & { readonly scope: string; readonly sample?: boolean };
 
 interface Row {
   /** Rows are printed from the highest rank down. */
@@ -40,10 +50,10 @@ const VIEWS: { readonly [Name in Topic]: View<Diagnostics[Name]> } = {
       })),
   },
   bigkeys: {
-    description: 'Lists the largest values in a sample of each node’s keys.',
+    description: 'Lists the largest values of each node. It scans all keys, in small steps.',
     columns: ['BYTES', 'KEY'],
     rows: ({ keys }) => keys.map((it) => ({ rank: it.bytes, cells: [it.bytes, keyCell(it)] })),
-    note: ({ sampled }) => `sampled ${sampled} keys`,
+    note: ({ sampled, complete }) => `${complete ? 'scanned all' : 'sampled'} ${sampled} keys`,
   },
   slowlog: {
     description: 'Lists the latest requests that took at least the node’s --slowlog-threshold.',
@@ -69,11 +79,40 @@ const VIEWS: { readonly [Name in Topic]: View<Diagnostics[Name]> } = {
   },
 };
 
+/** Each request advances the scan of each node. An earlier release has only the sample. */
+async function scanAllKeys(path: string, shell: Shell<Flags>) {
+  const scanPath = `${path}&scan=${systemRandom.below(2 ** 32)}`;
+  const next = () => fetchFromAnyNode<ByNode<Diagnostics['bigkeys']>>(scanPath, shell);
+  let document = await next().catch((error) => {
+    if (!(error instanceof OrlopError && error.code === 'BAD_REQUEST')) throw error;
+    return fetchFromAnyNode<ByNode<Diagnostics['bigkeys']>>(path, shell);
+  });
+  while (document.nodes.some(({ complete }) => complete === false)) document = await next();
+  const old = document.nodes.filter(({ complete }) => !complete);
+  reportOmissions(
+    shell,
+    old.map(({ node }) => `${node} can only sample its keys; upgrade it`),
+  );
+  return document;
+}
+
 async function show<Name extends Topic>(topic: Name, shell: Shell<Flags>): Promise<void> {
   const path = `/v1/diagnostics/${topic}?scope=${shell.flags.scope}`;
-  const document = await fetchFromAnyNode<ByNode<Diagnostics[Name]>>(path, shell);
-  if (shell.flags.json) return print(shell, jsonText(document));
+  const isScan = topic === 'bigkeys' && !shell.flags.sample;
+  const fetched = isScan ? scanAllKeys(path, shell) : fetchFromAnyNode(path, shell);
+  const document = (await fetched) as ByNode<Diagnostics[Name]>;
   const { nodes, unreachable } = document;
+  if (shell.flags.json) print(shell, jsonText(document));
+  else printTable(topic, nodes, shell);
+  const hidden = nodes.some((it) => 'hidden' in it) ? [HIDDEN_KEYS_NOTE] : [];
+  reportOmissions(shell, [...hidden, ...silentNodes(unreachable)]);
+}
+
+function printTable<Name extends Topic>(
+  topic: Name,
+  nodes: ByNode<Diagnostics[Name]>['nodes'],
+  shell: Shell,
+): void {
   const view: View<Diagnostics[Name]> = VIEWS[topic];
   const rows = nodes
     .flatMap((report) => view.rows(report).map((row) => ({ ...row, node: report.node })))
@@ -82,15 +121,15 @@ async function show<Name extends Topic>(topic: Name, shell: Shell<Flags>): Promi
   print(shell, formatTable([['NODE', ...view.columns], ...rows]));
   for (const report of nodes) {
     const note = view.note?.(report);
-    if (note !== undefined) shell.stderr.write(`${report.node}: ${note}\n`);
+    if (note !== undefined) warn(shell, `${report.node}: ${note}`);
   }
-  if (unreachable.length > 0) warn(shell, `no response from ${unreachable.join(', ')}`);
 }
 
 /** Defines the command that has the name of `command`. */
 export function define(command: CliCommand): void {
   const topic = command.name() as Topic;
   const examples = ['', ' --scope node', ' --json | jq .nodes'].map((it) => `orlop ${topic}${it}`);
+  if (topic === 'bigkeys') command.option('--sample', 'look at only 20,000 keys of each node');
   addConnectionFlags(command)
     .addOption(scopeOption())
     .description(VIEWS[topic].description)

@@ -3,7 +3,7 @@ import { DATABASE_NUMBERS, isDatabase } from '../../base/databases.js';
 import { InputError, messageOf } from '../../base/errors.js';
 import { sumOf } from '../../base/sum.js';
 import { ForbiddenError } from '../../protocol/errors.js';
-import { MAX_PATTERN_BYTES } from '../../protocol/resp/glob.js';
+import { literalPrefixOf, MAX_PATTERN_BYTES } from '../../protocol/resp/glob.js';
 import {
   addConnectionFlags,
   addDatabaseFlag,
@@ -11,8 +11,7 @@ import {
   resolveConnection,
 } from '../connectionFlags.js';
 import { type CliCommand, type Shell, warn } from '../context.js';
-import { EXIT } from '../exitCodes.js';
-import { isExportOf, KeyExporter } from '../export/keyExporter.js';
+import { isExportOf, isLoss, KeyExporter } from '../export/keyExporter.js';
 import { DatabaseMap } from '../import/databaseMap.js';
 import { KeyCopier } from '../import/keyCopier.js';
 import { createProgressBar } from '../import/progressBar.js';
@@ -20,6 +19,7 @@ import { matchingNames, SampleComparison } from '../import/sampleComparison.js';
 import { SourceScan } from '../import/sourceScan.js';
 import { printSummary } from '../import/summary.js';
 import { ItemReader } from '../itemReader.js';
+import { unreadableKeys } from '../unreadableKeys.js';
 import { withClient } from '../withClient.js';
 import { type CopyFlags, copyOptions, redisOptions } from './import.js';
 
@@ -40,9 +40,10 @@ Examples:
   REDISCLI_AUTH=secret orlop export rediss://writer@redis.internal:6380
 
 Stop the writers first. Strings, hashes, lists, sets, sorted sets and streams are copied with TTLs,
-from all databases or the one in the URL. Strong keys are left out. Keys that Redis already has are
-kept, so an interrupted export can be run again. The exit code is 1 if a key was not copied, if
-Redis has evicted keys, or if a sample of both sides differs at the end.`;
+from all databases or the one in the URL. Keys that Redis already has are kept, so an interrupted
+export can be run again. The exit code is 1 if a key was not copied, if Redis has evicted keys, or
+if a sample of both sides differs at the end. Strong keys, and keys that the user may not read, are
+never copied; for 0, leave them out with --database or --match.`;
 
 /** Redis is silent while it runs the transaction of a large collection. */
 const MIN_REDIS_TIMEOUT_MS = 60_000;
@@ -82,21 +83,33 @@ async function plan(shell: Shell<ExportFlags>, redis: SourceScan, routes: readon
       if (!(error instanceof ForbiddenError) || forbidden.length === routes.length) throw error;
     }
   }
-  if (forbidden.length > 0)
-    warn(shell, `databases that this user may not list are not exported: ${forbidden.join(', ')}`);
-  return used;
+  return { routes: used, forbidden };
 }
 
 /** Never rejects: a shard without a majority must not prevent the export of the other keys. */
-async function warnOfStrongKeys(shell: Shell<ExportFlags>): Promise<void> {
+async function strongKeysLeft(shell: Shell<ExportFlags>): Promise<string[]> {
   const note = 'strong keys are not exported';
+  const omissions: string[] = [];
   await withClient(shell, async ({ strong }) => {
     const { done } = await strong.scanBytes({ match: shell.flags.match }).next();
-    if (!done) warn(shell, `${note}, and there are some; "orlop strong scan" lists them`);
+    if (!done) omissions.push(`${note}, and there are some; "orlop strong scan" lists them`);
   }).catch((error) => {
     if (!(error instanceof ForbiddenError))
-      warn(shell, `${note}, and the check for any has failed: ${messageOf(error)}`);
+      omissions.push(`${note}, and the check for any has failed: ${messageOf(error)}`);
   });
+  return omissions;
+}
+
+/** The keys that the flags select, and that the export has not even seen. */
+async function unseenKeys(shell: Shell<ExportFlags>, selected: Route[], forbidden: number[]) {
+  const databases = selected.map(({ from }) => from);
+  const prefix = literalPrefixOf(Buffer.from(shell.flags.match));
+  const omissions = await unreadableKeys(shell, databases, prefix, '--match');
+  // A node of an earlier release does not say what the user may read.
+  if (omissions.length === 0 && forbidden.length > 0)
+    omissions.push(`the Orlop user may not list the databases ${forbidden.join(', ')}`);
+  // Strong keys belong to no database.
+  return selected.length === 1 ? omissions : [...omissions, ...(await strongKeysLeft(shell))];
 }
 
 async function evictionsOf(redis: SourceScan): Promise<number> {
@@ -123,7 +136,7 @@ async function exportKeys(shell: Shell<ExportFlags>, address: string): Promise<v
   try {
     await orlop.ready();
     const evictedBefore = await evictionsOf(redis);
-    const routes = await plan(shell, redis, selected);
+    const { routes, forbidden } = await plan(shell, redis, selected);
     const total = sumOf(routes, ({ keys }) => keys);
     if (!flags.listSkipped) bar.start(total, 0);
     for (const { from, to } of routes) {
@@ -137,10 +150,10 @@ async function exportKeys(shell: Shell<ExportFlags>, address: string): Promise<v
     const comparison = new SampleComparison(redis, new KeyCopier(orlop, options), report);
     for (const { from, to } of routes) await comparison.sample(connection, pattern, to, from);
     const evicted = Math.max(0, (await evictionsOf(redis)) - evictedBefore);
-    await warnOfStrongKeys(shell);
-    const { result } = comparison;
-    printSummary(shell, 'exported', exporter.exported, exporter.skipped, evicted, result);
-    if (exporter.hasLosses || evicted > 0 || result.different > 0) shell.setExitCode(EXIT.negative);
+    const omissions = await unseenKeys(shell, selected, forbidden);
+    const { exported: count, skipped } = exporter;
+    const result = { count, skipped, isLoss, evicted, sample: comparison.result, omissions };
+    printSummary(shell, { verb: 'exported', ...result });
   } finally {
     bar.stop();
     await Promise.all([redis.close(), orlop.close()]);

@@ -13,7 +13,14 @@ import { readText } from '../../protocol/text.js';
 import { formatOf, type TypedValue } from '../../protocol/typedValue.js';
 import { type ConnectionFlags, resolveConnection } from '../connectionFlags.js';
 import { type CliCommand, print, printNegative, type Shell, warn } from '../context.js';
-import { decodedValue, fileBytes, formatValue, jsonText, jsonValue } from '../formatValue.js';
+import {
+  decodedValue,
+  exactValue,
+  fileBytes,
+  formatValue,
+  jsonText,
+  jsonValue,
+} from '../formatValue.js';
 import { ItemReader } from '../itemReader.js';
 import { CACHE, type Keyspace } from '../keyspaces.js';
 import { withClient } from '../withClient.js';
@@ -34,7 +41,7 @@ Examples:
 function asJson(key: string, item: Meta<TypedValue>): string {
   const { version, ttlMs = null } = item;
   const { encoding, typeName } = item.value;
-  const value = { ...jsonValue(decodedValue(item.value)), encoding, type_name: typeName };
+  const value = { ...jsonValue(exactValue(item.value)), encoding, type_name: typeName };
   return jsonText({ key, found: true, ...value, version, ttl_ms: ttlMs });
 }
 

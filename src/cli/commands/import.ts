@@ -6,10 +6,9 @@ import { formatSizeExactly, parseSize } from '../../base/sizes.js';
 import { readFile } from '../../config/readFile.js';
 import { MAX_PATTERN_BYTES } from '../../protocol/resp/glob.js';
 import { addConnectionFlags, type ConnectionFlags, resolveConnection } from '../connectionFlags.js';
-import { type CliCommand, printResult, type Shell, warn } from '../context.js';
+import { type CliCommand, printResult, reportOmissions, type Shell, warn } from '../context.js';
 import { countEvictions } from '../evictions.js';
 import { EXIT } from '../exitCodes.js';
-import { escapeControls } from '../formatValue.js';
 import { DatabaseMap } from '../import/databaseMap.js';
 import { Follower } from '../import/follower.js';
 import { isLoss, KeyCopier, tally } from '../import/keyCopier.js';
@@ -57,8 +56,7 @@ function skipReporter(shell: Shell<CopyFlags>): (key: Buffer, reason: string) =>
   return (key, reason) => {
     // A changed name is looked up in every database, so most lookups find nothing.
     if (shell.flags.follow && !isLoss(reason)) return;
-    if (shell.flags.listSkipped)
-      warn(shell, `skipped ${escapeControls(key.toString())}: ${reason}`);
+    if (shell.flags.listSkipped) warn(shell, `skipped ${key}: ${reason}`);
   };
 }
 
@@ -102,8 +100,7 @@ export function copyOptions(shell: Shell<CopyFlags>) {
   return { replace, maxBytes: parseSize(maxSize), timeoutMs, onSkip: skipReporter(shell) };
 }
 
-/** Resolves to whether all keys were copied. */
-async function copyKeys(scan: SourceScan, shell: Shell<ImportFlags>): Promise<boolean> {
+async function copyKeys(scan: SourceScan, shell: Shell<ImportFlags>): Promise<void> {
   const options = copyOptions(shell);
   const client = new ItemReader(resolveConnection(shell));
   try {
@@ -118,15 +115,13 @@ async function copyKeys(scan: SourceScan, shell: Shell<ImportFlags>): Promise<bo
           for (const reason of (await copier.copy(page)).values()) tally(skipped, reason);
       }),
     );
-    printSummary(shell, 'imported', copier.imported, skipped, evicted);
-    return ![...skipped.keys()].some(isLoss);
+    printSummary(shell, { verb: 'imported', count: copier.imported, skipped, isLoss, evicted });
   } finally {
     await client.close();
   }
 }
 
-/** Resolves to whether Orlop has ended with the contents of Redis. */
-async function followKeys(scan: SourceScan, shell: Shell<ImportFlags>): Promise<boolean> {
+async function followKeys(scan: SourceScan, shell: Shell<ImportFlags>): Promise<void> {
   if (Buffer.byteLength(shell.flags.match) > MAX_PATTERN_BYTES)
     throw new InputError(`with --follow, --match must be at most ${MAX_PATTERN_BYTES} bytes`);
   const options = copyOptions(shell);
@@ -151,15 +146,15 @@ async function followKeys(scan: SourceScan, shell: Shell<ImportFlags>): Promise<
       sample = await follower.run();
     });
     const { copier, skipped } = synchronizer;
-    printSummary(shell, 'imported', copier.imported, skipped, evicted, sample);
-    return sample?.different === 0 && skipped.size === 0 && evicted === 0;
+    const omissions = sample ? [] : ['the import ended before Orlop had all changes'];
+    const result = { count: copier.imported, skipped, isLoss, evicted, sample, omissions };
+    printSummary(shell, { verb: 'imported', ...result });
   } finally {
     await client.close();
   }
 }
 
-/** Resolves to whether everything would work. */
-async function checkKeys(scan: SourceScan, shell: Shell<ImportFlags>): Promise<boolean> {
+async function checkKeys(scan: SourceScan, shell: Shell<ImportFlags>): Promise<void> {
   const options = {
     maxBytes: parseSize(shell.flags.maxSize),
     maxValueBytes: parseSize(shell.flags.maxValue ?? DEFAULT_MAX_VALUE_BYTES),
@@ -169,7 +164,7 @@ async function checkKeys(scan: SourceScan, shell: Shell<ImportFlags>): Promise<b
   const { checkSource, reportText } = await import('../import/check.js');
   const report = await withProgress(scan, shell, (pages) => checkSource(scan, pages, options));
   printResult(shell, report, reportText(report));
-  return report.problems.length === 0;
+  if (report.problems.length > 0) shell.setExitCode(EXIT.negative);
 }
 
 async function importKeys(shell: Shell<ImportFlags>, address: string): Promise<void> {
@@ -181,8 +176,8 @@ async function importKeys(shell: Shell<ImportFlags>, address: string): Promise<v
   const scan = new SourceScan(options, map, (message) => warn(shell, message));
   try {
     const copy = flags.follow ? followKeys : copyKeys;
-    const isFine = await (flags.check ? checkKeys : copy)(scan, shell);
-    shell.setExitCode(isFine && scan.isComplete ? EXIT.ok : EXIT.negative);
+    await (flags.check ? checkKeys : copy)(scan, shell);
+    if (!scan.isComplete) reportOmissions(shell, ['not all keys of Redis were read']);
   } finally {
     await scan.close();
   }

@@ -1,4 +1,5 @@
 /** `orlop restore`: verifies a backup and sends its items to a node in batches. */
+import { Option } from 'commander';
 import { codeOf, InputError } from '../../base/errors.js';
 import { sumOf } from '../../base/sum.js';
 import { sleep, systemTimers } from '../../base/timers.js';
@@ -9,12 +10,13 @@ import {
   isPartialRestoreMessage,
   partialRestoreMessage,
 } from '../../protocol/http/partialRestore.js';
+import { describeRestore, type RestoreSummary } from '../../protocol/http/restoreOutcome.js';
+import { isItem, restoreSelection } from '../../server/backup/restoreSelection.js';
 import { startInMemoryBackup } from '../backup/inMemoryBackup.js';
 import { type BackupFile, isFile, readBackup } from '../backup/readBackup.js';
-import { addConnectionFlags, type ConnectionFlags } from '../connectionFlags.js';
-import { type CliCommand, printResult, type Shell } from '../context.js';
-import { countEvictions, evictionsText } from '../evictions.js';
-import { EXIT } from '../exitCodes.js';
+import { addConnectionFlags, addDatabaseFlag, type ConnectionFlags } from '../connectionFlags.js';
+import { type CliCommand, printResult, reportOmissions, type Shell, warn } from '../context.js';
+import { countEvictions } from '../evictions.js';
 import { printFailure } from '../failure.js';
 import { fetchFromNode } from '../nodeHttp.js';
 import { exitBySignal, onShutdownSignal, type Signal } from '../shutdown.js';
@@ -22,6 +24,8 @@ import { loadDataKeys } from './backup.js';
 
 interface RestoreFlags extends ConnectionFlags {
   readonly merge?: boolean;
+  readonly prefix?: string;
+  readonly overwriteStrong?: boolean;
   readonly node?: boolean;
   readonly check?: boolean;
   readonly dataKeyFile?: string;
@@ -34,20 +38,23 @@ Examples:
   orlop restore cache.orlop
   orlop restore cache.orlop.gz --url cache-2:7700
   orlop restore cache.orlop --merge           keeps items written after the backup
+  orlop restore cache.orlop --database 3      only one database, and no strong keys
+  orlop restore cache.orlop --prefix cart:
   orlop restore cache.orlop --check           verifies the backup without contacting a node
 
 Keys that are not in the backup are left unchanged, unless they were deleted from a durable database
 while it was taken. A file is verified before anything is sent; piped input is verified as it
-arrives. A node with too little memory evicts items as usual, and the summary counts them.
-The exit code is 1 if items were rejected, for example by a quota.
+arrives. The exit code is 1 if items were rejected, for example by a quota, or if the nodes have
+evicted keys meanwhile.
 
 An interrupted restore leaves the items written so far. To finish it, run the same command again.
 
-A standalone node keeps no tombstones, so --merge also restores keys deleted since the backup. If
-the node has a data log, those keys may disappear again on restart. Without --merge they persist.
+--merge does not undo deletes or clears, unless the nodes have forgotten them. A standalone node
+forgets a delete at once.
 
-Strong keys always get new versions. One that exists is kept with --merge, and also if the key in
-the backup has a TTL, so that a restore never takes a lock from its holder.`;
+Strong keys always get new versions. One that has changed since the backup is kept, and the exit
+code is 1, because a counter or a fencing token would move back; --overwrite-strong accepts that.
+A key with a TTL never replaces one, so that a restore takes no lock from its holder.`;
 
 /** Size of one restore request. The node serves other clients between requests. */
 const BATCH_BYTES = 512 * 1024;
@@ -55,11 +62,16 @@ const BATCH_BYTES = 512 * 1024;
 const BUSY_RETRIES = 80;
 const BUSY_RETRY_MS = 250;
 
-/** Sends items in batches, each encoded as a complete backup. */
-async function sendInBatches(source: BackupFile, send: (batch: Uint8Array) => Promise<void>) {
+/** Sends the selected items in batches, each encoded as a complete backup. */
+async function sendInBatches(
+  source: BackupFile,
+  isSelected: (record: RecordCursor) => boolean,
+  send: (batch: Uint8Array) => Promise<void>,
+) {
   const chunks: Uint8Array[] = [];
   let writer: BackupWriter | undefined;
   const add = (record: RecordCursor): void => {
+    if (!isSelected(record)) return;
     writer ??= startInMemoryBackup(chunks);
     writer.copy(record);
   };
@@ -74,20 +86,17 @@ async function sendInBatches(source: BackupFile, send: (batch: Uint8Array) => Pr
   await flush(0);
 }
 
-const OUTCOMES = ['items', 'restored', 'older', 'expired', 'refused', 'skipped'] as const;
 /** A count is absent if the node does not report it. */
-type Outcome = Partial<Record<(typeof OUTCOMES)[number], number>>;
-
-function formatOutcome({ items, restored, older, expired, refused, skipped }: Outcome): string {
-  const rest = [
-    [older, 'not newer than the stored version'],
-    [expired, 'expired'],
-    [refused, 'rejected as too large, over a quota or with a future timestamp'],
-    [skipped, 'left out, because they belong to other nodes'],
-  ] as const;
-  const others = rest.filter(([count = 0]) => count > 0).map(([count, why]) => `${count} ${why}`);
-  return [`${restored} of ${items} items restored`, ...others].join('; ');
-}
+const OUTCOMES = [
+  'items',
+  'restored',
+  'older',
+  'expired',
+  'refused',
+  'skipped',
+  'strong_restored',
+  'strong_kept',
+] as const;
 
 /** Whether the node may have written items of a request that failed with `error`. */
 function mayHaveWritten(error: unknown): boolean {
@@ -102,13 +111,15 @@ function mayHaveWritten(error: unknown): boolean {
 class Upload {
   readonly #source: Source;
   readonly #isPiped: boolean;
-  readonly total: Outcome & { items: number; restored: number } = {
+  readonly total: { -readonly [Name in keyof RestoreSummary]: RestoreSummary[Name] } = {
     items: 0,
     restored: 0,
     older: 0,
     expired: 0,
     refused: 0,
   };
+  unselected = 0;
+  #hasStrongKeys = false;
   #isInFlight = false;
 
   constructor(source: Source, isPiped: boolean) {
@@ -117,9 +128,17 @@ class Upload {
   }
 
   async run(): Promise<void> {
+    const { database, prefix } = this.#source.shell.flags;
+    const selection = restoreSelection(database, prefix);
+    const select = (record: RecordCursor): boolean => {
+      const isSelected = selection?.(record) ?? true;
+      if (isSelected) this.#hasStrongKeys ||= record.kind === 'strongPut';
+      else if (isItem(record)) this.unselected++;
+      return isSelected;
+    };
     const stopListening = onShutdownSignal((signal) => this.#onSignal(signal));
     try {
-      await sendInBatches(this.#source, (body) => this.#send(body));
+      await sendInBatches(this.#source, select, (body) => this.#send(body));
     } catch (error) {
       // The error keeps its class, which decides the exit code.
       if (error instanceof Error && (this.total.items > 0 || mayHaveWritten(error)))
@@ -132,8 +151,10 @@ class Upload {
 
   /** Waits while the node runs another restore, which may be the rest of an interrupted one. */
   async #send(body: Uint8Array): Promise<void> {
-    const { merge, node } = this.#source.shell.flags;
+    const { merge, node, overwriteStrong = false } = this.#source.shell.flags;
     const options = [...(merge ? ['merge'] : []), ...(node ? ['scope=node'] : [])];
+    // A node of an earlier release refuses the parameter, instead of overwriting unasked.
+    if (this.#hasStrongKeys && !merge && !node) options.push(`overwrite_strong=${overwriteStrong}`);
     const path = `/cache/restore${options.length === 0 ? '' : '?'}${options.join('&')}`;
     const request = { method: 'POST', body };
     this.#isInFlight = true;
@@ -193,17 +214,30 @@ async function restore(shell: Shell<RestoreFlags>, file: string): Promise<void> 
   if (!isPiped) await readBackup(source);
   const upload = new Upload(source, isPiped);
   const evicted = await countEvictions(shell, () => upload.run());
-  const { total } = upload;
-  const text = formatOutcome(total) + evictionsText(evicted);
-  printResult(shell, { ...total, evicted: evicted || undefined }, text);
-  shell.setExitCode(total.refused ? EXIT.negative : EXIT.ok);
+  const { total, unselected } = upload;
+  const summary = {
+    ...total,
+    items: total.items + unselected,
+    unselected: unselected || undefined,
+  };
+  const { text, omissions, notes } = describeRestore(summary, {
+    merge: shell.flags.merge === true,
+    evicted,
+    overwriteHint: 'add --overwrite-strong, and select them with --prefix',
+  });
+  printResult(shell, { ...summary, evicted: evicted || undefined }, text);
+  if (!shell.flags.json) for (const note of notes) warn(shell, note);
+  reportOmissions(shell, omissions);
 }
 
 export function define(command: CliCommand): void {
-  addConnectionFlags(command)
-    .description('Restores all items of a backup to a cluster.')
+  const overwrite = new Option('--overwrite-strong', 'also set existing strong keys back');
+  addDatabaseFlag(addConnectionFlags(command), 'all')
+    .description('Restores the items of a backup to a cluster.')
     .argument('<file>', 'backup file, optionally gzipped, or - for standard input')
-    .option('--merge', 'keep the backup’s versions, so that newer items on the node win')
+    .option('--prefix <prefix>', 'restore only the keys with this prefix')
+    .option('--merge', 'keep the backup’s versions, so that newer items and deletes win')
+    .addOption(overwrite.conflicts(['merge', 'database', 'node']))
     .option('--node', 'restore only the keys that the node at --url owns')
     .option('--check', 'only verify the backup')
     .option('--data-key-file <file>', 'key file of an encrypted backup')

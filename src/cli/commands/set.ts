@@ -5,6 +5,7 @@ import { PackedValue } from '../../protocol/value.js';
 import { checkValue } from '../../server/operations/operations.js';
 import type { ConnectionFlags } from '../connectionFlags.js';
 import { type CliCommand, printNegative, printResult, type Shell } from '../context.js';
+import { inexactNumberIn } from '../formatValue.js';
 import { CACHE, type Keyspace } from '../keyspaces.js';
 import { parseTtlFlag, parseVersion } from '../numbers.js';
 import { readInput } from '../readInput.js';
@@ -57,13 +58,19 @@ function convertValue(bytes: Buffer, as: string, typeName: string | undefined): 
   if ((as === 'protobuf' || as === 'custom') !== (typeName !== undefined))
     throw new InputError('--type NAME goes with --as protobuf or --as custom, which need it');
   if (as !== 'text' && as !== 'data') return encodedValue(bytes, as, typeName);
+  let text: string;
+  let value: unknown;
   try {
-    const text = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(bytes);
-    return as === 'text' ? text : JSON.parse(text);
+    text = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(bytes);
+    if (as === 'text') return text;
+    value = JSON.parse(text);
   } catch (error) {
     const form = as === 'text' ? 'UTF-8 text: store it --as bytes' : `JSON: ${messageOf(error)}`;
     throw new InputError(`the value is not ${form}`);
   }
+  const number = inexactNumberIn(text);
+  if (number === undefined) return value;
+  throw new InputError(`--as data would round ${number}: quote it, or store the value --as json`);
 }
 
 async function set(shell: Shell<SetFlags>, keyspace: Keyspace, key: string, argument?: string) {

@@ -1,11 +1,13 @@
 /** `orlop stats`: prints a node's statistics. */
+import { Option } from 'commander';
 import { formatSize } from '../../base/sizes.js';
 import type { StatsDocument } from '../../metrics/stats.js';
 import type { HitRatioCurve } from '../../protocol/http/hitRatioCurve.js';
 import { addConnectionFlags, type ConnectionFlags } from '../connectionFlags.js';
-import { type CliCommand, print, type Shell } from '../context.js';
+import { type CliCommand, print, reportOmissions, type Shell, silentNodes } from '../context.js';
 import { jsonText } from '../formatValue.js';
 import { fetchFromNode } from '../nodeHttp.js';
+import { showPrefixReads } from '../prefixReads.js';
 import { formatSummary } from '../statsSummary.js';
 import { formatTable } from '../table.js';
 
@@ -14,6 +16,7 @@ Examples:
   orlop stats                                 a summary on one screen
   orlop stats --all                           every figure, and every command
   orlop stats --cluster                       would more memory help the cluster?
+  orlop stats --prefixes                      why is the hit ratio low?
   orlop stats --json | jq .
   watch -n1 orlop stats                       see also /metrics for Prometheus`;
 
@@ -22,6 +25,7 @@ const BAR_COLUMNS = 40;
 interface StatsFlags extends ConnectionFlags {
   readonly all?: boolean;
   readonly cluster?: boolean;
+  readonly prefixes?: boolean;
 }
 
 const COMMAND_COLUMNS = [
@@ -83,8 +87,10 @@ function formatAll({ hit_ratio_curve, cluster, commands, ...figures }: StatsDocu
 
 async function stats(shell: Shell<StatsFlags>): Promise<void> {
   const { flags } = shell;
+  if (flags.prefixes) return showPrefixReads(shell);
   const path = flags.cluster ? '/v1/stats?scope=cluster' : '/v1/stats';
   const document = await fetchFromNode<StatsDocument>(path, shell);
+  reportOmissions(shell, silentNodes(document.cluster?.unreachable ?? []));
   if (flags.json) return print(shell, jsonText(document));
   print(shell, flags.all ? formatAll(document) : formatSummary(document));
   const { cluster } = document;
@@ -95,10 +101,15 @@ async function stats(shell: Shell<StatsFlags>): Promise<void> {
 }
 
 export function define(command: CliCommand): void {
+  const prefixes = new Option(
+    '--prefixes',
+    'the reads of all nodes by key prefix, and why they miss',
+  );
   addConnectionFlags(command)
     .description('Prints the node’s statistics: requests, hits, memory, connections.')
     .option('--all', 'print every figure instead of a summary')
     .option('--cluster', 'also estimate the hit ratio of the cluster at other memory sizes')
+    .addOption(prefixes.conflicts('all'))
     .addHelpText('after', EXAMPLES)
     .handle(stats);
 }

@@ -5,7 +5,7 @@ import { base64Members } from '../../server/http/valueJson.js';
 import { addConnectionFlags, type ConnectionFlags } from '../connectionFlags.js';
 import { type CliCommand, printResult, type Shell } from '../context.js';
 import { EXIT } from '../exitCodes.js';
-import { decodedValue, jsonText } from '../formatValue.js';
+import { exactValue, jsonText } from '../formatValue.js';
 import { STRONG } from '../keyspaces.js';
 import { readInput } from '../readInput.js';
 import { withClient } from '../withClient.js';
@@ -47,7 +47,7 @@ const KEY_COMMANDS = [
 ] as const;
 
 function valueJson(value: TypedValue): object {
-  const decoded = decodedValue(value);
+  const decoded = exactValue(value);
   return decoded instanceof Uint8Array ? base64Members(value) : { value: decoded };
 }
 

@@ -13,13 +13,13 @@ import {
 } from '../connectionFlags.js';
 import type { CliCommand, Shell } from '../context.js';
 import { countEvictions } from '../evictions.js';
-import { EXIT } from '../exitCodes.js';
 import { createProgressBar } from '../import/progressBar.js';
 import { printSummary } from '../import/summary.js';
 import { parseCount } from '../numbers.js';
 import { RawClient } from '../rawClient.js';
+import { unreadableKeys } from '../unreadableKeys.js';
 import { backupSource, bulkSource, clusterSource, type Source } from '../warm/sources.js';
-import { Warmer } from '../warm/warmer.js';
+import { isLoss, Warmer } from '../warm/warmer.js';
 import { loadDataKeys } from './backup.js';
 
 interface WarmFlags extends ConnectionFlags {
@@ -40,7 +40,7 @@ Examples:
 
 Keys that the target has are kept, so an interrupted run can be repeated. A key or tag that was
 deleted only on the target comes back, so run this before the target gets traffic. Strong keys are
-left out. The exit code is 1 if a key could not be copied.`;
+left out. The exit code is 1 if a key could not be copied, or if the target has evicted keys.`;
 
 const MAX_RATE = 100_000_000;
 
@@ -62,7 +62,8 @@ async function openSource(shell: Shell<WarmFlags>): Promise<Source> {
     const byKey = clusterSource(resolveConnection(sourceShell), prefix, databases);
     // A backup has all keys, and one that is read slowly keeps other backups from starting.
     const isBulk = prefix === '' && flags.database === undefined && flags.rate === undefined;
-    return isBulk ? bulkSource(sourceShell, byKey) : byKey;
+    const omissions = () => unreadableKeys(sourceShell, databases, prefix, '--prefix');
+    return { ...(isBulk ? bulkSource(sourceShell, byKey) : byKey), omissions };
   }
   if (!(await isFile(from).catch(() => false)))
     throw new InputError('--from must be a backup file, or a URL such as orlop://HOST:7700');
@@ -94,8 +95,9 @@ async function warm(shell: Shell<WarmFlags>): Promise<void> {
     bar.stop();
     await Promise.all([source?.close(), target.close()]);
   }
-  printSummary(shell, 'copied', warmer.copied, warmer.skipped, evicted);
-  shell.setExitCode(warmer.hasLosses ? EXIT.negative : EXIT.ok);
+  const { copied: count, skipped } = warmer;
+  const omissions = (await source.omissions?.()) ?? [];
+  printSummary(shell, { verb: 'copied', count, skipped, isLoss, evicted, omissions });
 }
 
 export function define(command: CliCommand): void {

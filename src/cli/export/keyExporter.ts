@@ -24,6 +24,8 @@ import { commandsOf } from './redisCommands.js';
 const EXISTS = 'already in Redis';
 const EXPIRED = 'expired or deleted during the export';
 
+export const isLoss = (reason: string): boolean => reason !== EXISTS && reason !== EXPIRED;
+
 /** Error replies that concern one key. Any other ends the export. Their text may quote values. */
 const KEY_ERRORS: readonly (readonly [RegExp, string])[] = [
   [/^OOM/, 'for which Redis has no room'],
@@ -63,7 +65,6 @@ export class KeyExporter {
   exported = 0;
   /** The number of keys by reason. */
   readonly skipped = new Map<string, number>();
-  hasLosses = false;
   readonly #orlop: ItemReader;
   readonly #options: CopyOptions;
 
@@ -93,7 +94,6 @@ export class KeyExporter {
   #count(key: Buffer, reason: string | undefined): void {
     if (reason === undefined) this.exported++;
     else {
-      this.hasLosses ||= reason !== EXISTS;
       tally(this.skipped, reason);
       this.#options.onSkip(key, reason);
     }

@@ -31,7 +31,9 @@ export class Backlog {
     }
   }
 
-  takeAll(): Buffer[] {
+  /** `also` has further names, in Latin-1. */
+  takeAll(also: Iterable<string> = []): Buffer[] {
+    for (const name of also) this.#names.add(name);
     const names = Array.from(this.#names, (name) => Buffer.from(name, 'latin1'));
     this.#names.clear();
     this.#bytes = 0;

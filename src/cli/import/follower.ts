@@ -3,6 +3,7 @@
  * from before the scan on, and each such key is read again. A key that changes during its copy is
  * thus copied once more, and no two copies of a key overlap. A name has no database, so it is
  * looked up in all of them. Whenever changes may have been missed, the import starts over.
+ * Redis does not report what consumers do to a stream, so the last round copies all streams again.
  */
 import { backoffMs } from '../../base/backoff.js';
 import { systemClock } from '../../base/clock.js';
@@ -11,6 +12,7 @@ import { sleep, systemTimers } from '../../base/timers.js';
 import { OrlopError } from '../../protocol/errors.js';
 import { literalPrefixOf, matchesGlob } from '../../protocol/resp/glob.js';
 import type { ConnectionOptions } from '../connectionFlags.js';
+import { counted } from '../formatValue.js';
 import { Backlog } from './backlog.js';
 import { ForeignWriteError, type KeySynchronizer } from './keySynchronizer.js';
 import { LargeCopies } from './largeCopies.js';
@@ -58,11 +60,13 @@ const noteOn = ({ slowest }: LargeCopies): string =>
 export function statusAfter(
   { keys, tookMs, large }: Round,
   skipped: ReadonlyMap<string, number>,
+  streams = 0,
 ): [string, string] {
   const backlog = `backlog ${keys} keys, ${Math.round(tookMs)} ms${noteOn(large)}`;
   const lost = [...skipped].map(([reason, count]) => `${count} ${reason}`);
   if (lost.length > 0) return ['caught up', `${backlog}; skipped ${lost.join(', ')}`];
-  const steps = 'stop the writers, then press Ctrl-C';
+  const last = streams === 0 ? '' : `, which copies ${counted(streams, 'stream')} once more`;
+  const steps = `stop the writers, then press Ctrl-C${last}`;
   if (tookMs <= SAFE_MS) return ['safe to switch', `${backlog}; ${steps}`];
   // The writers wait for the round that is running, and for one more.
   const seconds = Math.ceil((2 * tookMs + PAUSE_MS) / 1000);
@@ -141,8 +145,9 @@ export class Follower {
       isLast = this.#options.stop.aborted;
       if ((await fingerprintOf(await scan.servers())) !== fingerprint)
         throw startOver('Redis has other masters, or has swapped databases');
-      const round = await this.#copyBacklog();
-      if (!isCatchingUp(round)) this.#report(...statusAfter(round, synchronizer.skipped));
+      const { skipped, streams } = synchronizer;
+      const round = await this.#copyBacklog(isLast ? streams.values() : []);
+      if (!isCatchingUp(round)) this.#report(...statusAfter(round, skipped, streams.size));
       this.#failures = 0;
     }
     return this.#compareSample();
@@ -165,10 +170,11 @@ export class Follower {
     if (this.#backlog.whyIncomplete !== undefined) throw startOver(this.#backlog.whyIncomplete);
   }
 
-  async #copyBacklog(): Promise<Round> {
+  /** `also` has further names to copy, in Latin-1. */
+  async #copyBacklog(also: Iterable<string> = []): Promise<Round> {
     await this.#receiveChanges();
     const startMs = systemClock.monotonicMs();
-    const names = this.#backlog.takeAll();
+    const names = this.#backlog.takeAll(also);
     // Only now, so that it covers the databases of all these names.
     if (names.length > 0) await this.#claimDatabases();
     const round = { keys: names.length, tookMs: 0, large: new LargeCopies() };

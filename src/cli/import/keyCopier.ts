@@ -52,6 +52,8 @@ export interface CopyOptions {
   readonly timeoutMs: number;
   /** Called for each key that is skipped, with a phrase such as `too large`. */
   readonly onSkip: (key: Buffer, reason: string) => void;
+  /** Called for each key that is about to be copied, also if Redis lacks it. */
+  readonly onCopy?: (page: Page, info: KeyInfo) => void;
   /** Replaces the exact comparison of values. */
   readonly isSameValue?: (item: SourceItem, stored: Item) => boolean;
 }
@@ -216,6 +218,7 @@ export class KeyCopier {
   }
 
   async #copyKey(page: Page, info: KeyInfo): Promise<string | undefined> {
+    this.#options.onCopy?.(page, info);
     const startMs = systemClock.monotonicMs();
     const item = await page.source.read(info);
     if (item === undefined) return EXPIRED;

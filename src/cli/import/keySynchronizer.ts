@@ -12,6 +12,7 @@ import { escapeControls } from '../formatValue.js';
 import type { ItemReader } from '../itemReader.js';
 import { deleteItem, readMeta } from './itemWriter.js';
 import { type CopyOptions, isLoss, isStorable, KeyCopier, settleAll, tally } from './keyCopier.js';
+import type { KeyInfo } from './redisSource.js';
 import type { Page } from './sourceScan.js';
 
 /** Further keys stay counted as skipped, even if they are deleted or copied later. */
@@ -25,11 +26,19 @@ export class KeySynchronizer {
   readonly skipped = new Map<string, number>();
   /** The reasons by database and name. */
   readonly #losses = new Map<string, string>();
+  /** The names of the streams in Redis, in Latin-1, by their database and name. */
+  readonly streams = new Map<string, string>();
   readonly #target: ItemReader;
 
   constructor(target: ItemReader, options: Omit<CopyOptions, 'replace'>) {
     this.#target = target;
-    this.copier = new KeyCopier(target, { ...options, replace: true });
+    const onCopy = ({ database }: Page, { key, type }: KeyInfo): void => {
+      if (type !== 'stream' && this.streams.size === 0) return;
+      const name = key.toString('latin1');
+      if (type === 'stream') this.streams.set(`${database} ${name}`, name);
+      else this.streams.delete(`${database} ${name}`);
+    };
+    this.copier = new KeyCopier(target, { ...options, replace: true, onCopy });
   }
 
   /** Call this before all keys are copied again. */

@@ -3,13 +3,14 @@ import { InputError } from '../../base/errors.js';
 import { errorOfStatus } from '../../protocol/errors.js';
 import { STATUS } from '../../protocol/status.js';
 import { type Command, RespConnection, SourceError, type SourceOptions } from './respConnection.js';
+import { sizeProbeOf } from './sizeEstimate.js';
 import { streamElements } from './streamElements.js';
 
 export interface KeyInfo {
   readonly key: Buffer;
   /** The reply to TYPE. */
   readonly type: string;
-  /** The key's memory usage in Redis; 0 if the server does not tell. */
+  /** The key's memory usage in Redis; an estimate if the server does not tell. */
   readonly bytes: number;
 }
 
@@ -50,6 +51,7 @@ export const isSupportedType = (type: string): boolean => READS.has(type) || typ
 export const parseScore = (text: string): number => Number(text.replace('inf', 'Infinity')) + 0;
 
 const SCAN_COUNT = '1000';
+const MAX_PROBED_DATABASES = 256;
 const MAX_REDIRECTS = 5;
 const REDIRECT = /^(MOVED|ASK) \d+ (.*):(\d+)$/;
 const NO_SUCH_KEY = /^ERR no such key/;
@@ -101,6 +103,13 @@ async function optional<T>(reply: Promise<T>): Promise<T | undefined> {
 function checked<T>(reply: unknown): T {
   if (reply instanceof SourceError) throw reply;
   return reply as T;
+}
+
+/** From the replies to DBSIZE and SCAN. If only the latter is allowed, it is 1 for any number. */
+function keysIn([size, scan]: readonly unknown[]): number {
+  if (typeof size === 'number') return size;
+  const [cursor, keys] = checked<[Buffer, Buffer[]]>(scan);
+  return Number(keys.length > 0 || String(cursor) !== '0');
 }
 
 /** Leaves out the fields that have gone since they were read. Undefined if none is left. */
@@ -172,10 +181,30 @@ export class RedisSource {
   /** The databases that hold keys. */
   async databases(): Promise<DatabaseInfo[]> {
     const lines = (await this.#info('keyspace')).matchAll(/^db(\d+):keys=(\d+)/gm);
-    return [...lines].map(([, database, keys]) => ({
+    const listed = [...lines].map(([, database, keys]) => ({
       database: Number(database),
       keys: Number(keys),
     }));
+    return listed.length > 0 ? listed : this.#probeDatabases();
+  }
+
+  /** Some servers and proxies list no databases in INFO, although they have keys. */
+  async #probeDatabases(): Promise<DatabaseInfo[]> {
+    if (/^\w+_mode:sentinel/m.test(await this.#info('server')))
+      throw new InputError(`${this.url.host} is a Sentinel, which has no keys; name the master`);
+    const own = Number(this.url.pathname.slice(1));
+    const count: Command[] = [['DBSIZE'], ['SCAN', '0']];
+    const found = [{ database: own, keys: keysIn(await this.#connection.send(count)) }];
+    for (let database = 0; database < MAX_PROBED_DATABASES; database++) {
+      if (database === own) continue;
+      // One write, so that no other command of this connection runs in that database.
+      const commands = [['SELECT', String(database)], ...count, ['SELECT', String(own)]];
+      const [selected, ...replies] = await this.#connection.send(commands);
+      if (selected instanceof SourceError) break;
+      checked(replies.at(-1));
+      found.push({ database, keys: keysIn(replies) });
+    }
+    return found.filter(({ keys }) => keys > 0);
   }
 
   /** How often each command has run. A subcommand is `parent|name`. */
@@ -238,7 +267,10 @@ export class RedisSource {
       ['TYPE', key],
       ['MEMORY', 'USAGE', key],
     ]);
-    return { key, type: checked(type), bytes: typeof bytes === 'number' ? bytes : 0 };
+    const info = { key, type: checked<string>(type), bytes: typeof bytes === 'number' ? bytes : 0 };
+    const probe = typeof bytes === 'number' ? undefined : sizeProbeOf(key, info.type);
+    if (probe === undefined) return info;
+    return { ...info, bytes: probe.bytesOf((await this.#sendForKey(probe.commands)).map(checked)) };
   }
 
   async lacks(key: Buffer): Promise<boolean> {

@@ -20,6 +20,8 @@ const PAGE_KEYS = 128;
 
 /** Yields the items under a prefix, and their tag keys: an entry without its tags is a miss. */
 export interface Source {
+  /** Says which of the selected keys `read` cannot see. */
+  omissions?(): Promise<string[]>;
   /** The number of items, or an estimate. */
   count(): Promise<number>;
   /** Awaits `onItems` before it reads the next batch. */

@@ -21,6 +21,9 @@ const EXPIRED = 'expired';
 /** A limited rate is kept over each such interval, so that the target sees no bursts. */
 const INTERVAL_MS = 50;
 
+/** Whether a key that was skipped for `reason` is missing from the target. */
+export const isLoss = (reason: string): boolean => reason !== EXISTS && reason !== EXPIRED;
+
 export interface WarmerDeps extends Pick<Runtime, 'clock' | 'timers'> {
   readonly target: Pick<RawClient, 'send'>;
   /** Called with the number of items that were just copied or skipped. */
@@ -50,11 +53,6 @@ export class Warmer {
     this.#batchKeys = Math.ceil((keysPerSecond / 1000) * INTERVAL_MS);
     // Time lost to a slow source or target is not made up for.
     this.#bucket = new TokenBucket(deps.clock, { perSecond: keysPerSecond, burstSeconds: 0 });
-  }
-
-  /** Whether a key of the source is missing from the target. */
-  get hasLosses(): boolean {
-    return [...this.skipped.keys()].some((reason) => reason !== EXISTS && reason !== EXPIRED);
   }
 
   /** Throws if the target fails for a reason other than one key. */

@@ -13,9 +13,10 @@
  * A remove undoes the earlier records of a key that changed during the backup. Removes have frames
  * of their own, so that they run between the key's old and new value, whatever the types of those.
  *
- * Strong keys always get new versions, because versions are fencing tokens and must only grow. With
- * `merge` they replace no existing key. Neither does a key with a TTL: it may be a lock, and its
- * old lease would free the lock while the current holder still counts on it.
+ * Strong keys always get new versions, because versions are fencing tokens and must only grow. They
+ * replace an existing key only with `overwritesStrong`, since a counter would move back. A key with
+ * a TTL never does: it may be a lock, and its old lease would free the lock while the current
+ * holder still counts on it.
  *
  * A restore is idempotent, so one that has failed is finished by sending the whole backup again.
  */
@@ -30,13 +31,13 @@ import type { DataKeys } from '../../persistence/disk/encryption.js';
 import type { RecordCursor } from '../../persistence/format/record.js';
 import type { Pipeline } from '../../pipeline/pipeline.js';
 import { Session } from '../../pipeline/session.js';
+import { copyBytes, u32At } from '../../protocol/bytes.js';
 import { collectionTypeOf } from '../../protocol/collections.js';
 import type { FrameWriter } from '../../protocol/frameWriter.js';
 import { partialRestoreMessage } from '../../protocol/http/partialRestore.js';
-import type * as schemas from '../../protocol/http/responseSchemas.js';
-import type { DocumentOf } from '../../protocol/http/responseSchemas.js';
+import type { RestoreSummary } from '../../protocol/http/restoreOutcome.js';
 import { isDamagedCollection } from '../../protocol/packed.js';
-import { isPart } from '../../protocol/parts.js';
+import { isPart, PART_START_AT } from '../../protocol/parts.js';
 import { encodeRequest, type Request } from '../../protocol/request.js';
 import { RequestReader } from '../../protocol/requestReader.js';
 import { ResponseReader } from '../../protocol/responseReader.js';
@@ -52,14 +53,17 @@ import {
   LEVEL_ONE,
   NAMESPACE_STRONG,
   OP_DELETE,
+  OP_GET,
   OP_JOIN_SIBLINGS,
   OP_MERGE,
+  OP_PURGE,
   OP_SET,
   TYPE_SIBLINGS,
 } from '../../protocol/wire.js';
 import { BACKUP } from '../../security/principal.js';
 import { forwardMerges, type MergeForwardingDeps } from './mergeForwarding.js';
 import { FRAME_BYTES, type RestoreBuffers } from './restoreBuffers.js';
+import { isItem } from './restoreSelection.js';
 import type { FlowControl } from './streams.js';
 import { STRONG_DEADLINE_MS } from './strongShards.js';
 
@@ -70,6 +74,8 @@ const MAX_RETRIES = 600;
 const IDLE_TIMEOUT_MS = 15_000;
 const SEND_AGAIN = 'remove the cause and send the whole backup again';
 const RESP_ERROR = '-'.charCodeAt(0);
+/** Stands for the status of a read that has found another value than the backup's. */
+const DIFFERS = STATUS.VERSION_MISMATCH;
 
 /** Transient statuses, with the error message to report when the retries run out. */
 const RETRYABLE: Readonly<Record<number, string>> = {
@@ -85,12 +91,8 @@ const STRONG_FAILURES: Readonly<Record<number, string>> = {
   [STATUS.UNAVAILABLE]: 'a shard of the strong keyspace has no leader',
 };
 
-/**
- * The JSON reply to a completed restore. An item is `older` if the stored version is the same or
- * newer, or if it is a strong key that was kept. It is `refused` if it is too large or malformed,
- * has siblings without multi-master or, when merging, carries a future timestamp.
- */
-export type RestoreSummary = DocumentOf<typeof schemas.RestoreSummary>;
+export type { RestoreSummary };
+
 /** A frame whose request ids count from 0. */
 interface Batch {
   readonly writer: FrameWriter;
@@ -100,6 +102,10 @@ interface Batch {
   isEarlyPart?: boolean;
   /** It has only removes, which are counted only if they are refused. */
   isRemove?: boolean;
+  /** The ids of the requests that only prepare the next one, and are not counted. */
+  readonly preparations: Set<number>;
+  /** By the id of a read that precedes the write of a strong key: the backup's value. */
+  readonly strongValues: Map<number, Uint8Array>;
 }
 
 export interface RestoreFailure {
@@ -112,8 +118,13 @@ export interface RestoreDeps extends Runtime {
   readonly merge: boolean;
   /** Absent if this node is the whole cluster. */
   readonly peers?: MergeForwardingDeps | undefined;
-  /** Selects the items, in the restore of one node. */
+  readonly overwritesStrong?: boolean;
+  /** Whether this node has a data log and keeps no tombstones. */
+  readonly forgetsDeletes?: boolean;
+  /** Selects the items that were asked for. */
   readonly isSelected?: ((record: RecordCursor) => boolean) | undefined;
+  /** Selects the items, in the restore of one node. */
+  readonly isOwn?: ((record: RecordCursor) => boolean) | undefined;
   /** How far a merged version may be ahead of the local clock. */
   readonly maxSkewMs: number;
   /** Returns the reason why merging is not allowed now, if any. */
@@ -150,13 +161,16 @@ export class Restore extends Session {
   #idleTimer: Timer | undefined;
   readonly #counts = { restored: 0, older: 0, expired: 0, refused: 0 };
   #skipped = 0;
+  #unselected = 0;
+  #strongRestored = 0;
+  #strongKept = 0;
   /** Final statuses by request id. Counted at the end of the frame, unless they are retried. */
   readonly #outcomes = new Map<number, number>();
 
   constructor(deps: RestoreDeps) {
     super(BACKUP);
     this.#deps = deps;
-    this.#next = { writer: deps.buffers.acquire(), requests: 0, isStrong: false };
+    this.#next = this.#newBatch();
     this.#backup = new BackupReader(
       deps.maxFrameBytes,
       (record) => this.#add(record),
@@ -210,10 +224,14 @@ export class Restore extends Session {
   }
 
   #add(record: RecordCursor): void {
-    const { merge, clock, isSelected } = this.#deps;
+    const { merge, clock, isSelected, isOwn, overwritesStrong } = this.#deps;
     const isRemove = record.kind === 'remove';
-    const items = record.kind === 'part' || isRemove ? 0 : 1;
+    const items = Number(isItem(record));
     if (isSelected?.(record) === false) {
+      this.#unselected += items;
+      return;
+    }
+    if (isOwn?.(record) === false) {
       this.#skipped += items;
       return;
     }
@@ -232,10 +250,12 @@ export class Restore extends Session {
     const isAlike = isStrong === this.#next.isStrong && isRemove === this.#next.isRemove;
     if (isAlone || !isAlike) this.#finishFrame();
     this.#next.isStrong = isStrong;
+    this.#next.isRemove = isRemove;
+    this.#prepare(record);
     const { writer, requests: id } = this.#next;
     const at = writer.at;
     const request = isStrong
-      ? strongRequest(id, record, merge, nowMs)
+      ? strongRequest(id, record, merge || !overwritesStrong, nowMs)
       : isRemove
         ? removeRequest(id, record, merge, nowMs)
         : cacheRequest(id, record, merge);
@@ -244,13 +264,32 @@ export class Restore extends Session {
     encodeRequest(writer, request);
     if (writer.at - at > this.#deps.maxFrameBytes) {
       writer.truncate(at);
+      this.#next.strongValues.delete(id - 1);
       this.#counts.refused += items;
       return;
     }
     this.#next.requests++;
     this.#next.isEarlyPart = record.kind === 'part';
-    this.#next.isRemove = isRemove;
     if (isAlone || writer.at >= FRAME_BYTES) this.#finishFrame();
+  }
+
+  /**
+   * A strong key is read first, to tell whether keeping it leaves anything out. And the log must
+   * not keep a delete that would win over the old version of a merged key after a restart.
+   */
+  #prepare(record: RecordCursor): void {
+    const { merge, overwritesStrong, forgetsDeletes } = this.#deps;
+    const batch = this.#next;
+    const id = batch.requests;
+    if (batch.isStrong && !merge && !overwritesStrong && record.expiryMs === 0) {
+      const read = { id, opcode: OP_GET, namespace: NAMESPACE_STRONG, key: record.key() };
+      encodeRequest(batch.writer, { ...read, deadlineMs: STRONG_DEADLINE_MS });
+      batch.strongValues.set(id, copyBytes(record.value()));
+    } else if (!batch.isStrong && merge && forgetsDeletes && startsValue(record)) {
+      const flags = FLAG_VERSION | FLAG_IF_ABSENT;
+      encodeRequest(batch.writer, { id, opcode: OP_PURGE, flags, version: 0n, key: record.key() });
+    } else return;
+    batch.preparations.add(batch.requests++);
   }
 
   /** A MERGE stores any version and any bytes. */
@@ -272,7 +311,18 @@ export class Restore extends Session {
   #finishFrame(): void {
     if (this.#next.requests === 0) return;
     this.#ready.push(this.#next);
-    this.#next = { writer: this.#deps.buffers.acquire(), requests: 0, isStrong: false };
+    this.#next = this.#newBatch();
+  }
+
+  #newBatch(): Batch {
+    const writer = this.#deps.buffers.acquire();
+    return {
+      writer,
+      requests: 0,
+      isStrong: false,
+      preparations: new Set(),
+      strongValues: new Map(),
+    };
   }
 
   /** Reads more of the body only while no work is pending. */
@@ -305,7 +355,10 @@ export class Restore extends Session {
       items: items + skipped,
       ...this.#counts,
       refused: this.#counts.refused + skipped,
-      ...(this.#deps.isSelected && { skipped: this.#skipped }),
+      ...(this.#deps.isOwn && { skipped: this.#skipped }),
+      ...(this.#deps.isSelected && { unselected: this.#unselected }),
+      ...(this.#strongRestored > 0 && { strong_restored: this.#strongRestored }),
+      ...(this.#strongKept > 0 && { strong_kept: this.#strongKept }),
     });
   }
 
@@ -339,7 +392,7 @@ export class Restore extends Session {
     }
     this.#reader.reset(responses);
     while (!this.#ended && this.#reader.next())
-      this.#onResponse(this.#reader.id, outcomeOf(this.#reader));
+      this.#onResponse(this.#reader.id, outcomeOf(this.#reader, this.#frame));
     this.#reader.release();
     if (!this.#ended && this.#pendingResponses === 0) this.#onFrameDone();
     return false;
@@ -350,16 +403,18 @@ export class Restore extends Session {
     const failure = this.#frame?.isStrong ? STRONG_FAILURES[status] : undefined;
     if (failure !== undefined) this.fail(toStatusName(status), failure);
     else if (status in RETRYABLE) {
-      this.#retryFrom = Math.min(this.#retryFrom, id);
+      const first = this.#frame?.preparations.has(id - 1) ? id - 1 : id;
+      this.#retryFrom = Math.min(this.#retryFrom, first);
       this.#retryStatus = status;
-    } else if (OUTCOMES.includes(status)) this.#outcomes.set(id, status);
+    } else if (OUTCOMES.includes(status) || this.#frame?.preparations.has(id))
+      this.#outcomes.set(id, status);
     else this.fail(toStatusName(status), statusOf(status)?.message ?? 'the node rejected an item');
   }
 
   /** Counts the frame's outcomes, then retries it or moves on to the next. */
   #onFrameDone(): void {
     const retryFrom = this.#retryFrom;
-    for (const [id, status] of this.#outcomes) if (id < retryFrom) this.#count(status);
+    for (const [id, status] of this.#outcomes) if (id < retryFrom) this.#count(id, status);
     this.#outcomes.clear();
     const { timers } = this.#deps;
     const frame = this.#frame;
@@ -378,9 +433,14 @@ export class Restore extends Session {
     });
   }
 
-  #count(status: number): void {
-    if (this.#frame?.isEarlyPart || (this.#frame?.isRemove && REMOVED.includes(status))) return;
-    if (status === STATUS.OK) this.#counts.restored++;
+  #count(id: number, status: number): void {
+    const { isEarlyPart, isRemove, isStrong, preparations, strongValues } = this.#frame ?? {};
+    if (isEarlyPart || preparations?.has(id) || (isRemove && REMOVED.includes(status))) return;
+    const differs = strongValues?.has(id - 1) && this.#outcomes.get(id - 1) !== STATUS.OK;
+    if (status === STATUS.OK) {
+      this.#counts.restored++;
+      if (isStrong) this.#strongRestored++;
+    } else if (status === STATUS.EXISTS && differs) this.#strongKept++;
     else if (status === STATUS.EXISTS) this.#counts.older++;
     else this.#counts.refused++;
   }
@@ -391,9 +451,17 @@ export class Restore extends Session {
 }
 
 /** A CALL has the status OK even if its command replies with an error. */
-function outcomeOf({ status, bytes, bodyAt, bodyEnd }: ResponseReader): number {
+function outcomeOf(response: ResponseReader, frame: Batch | undefined): number {
+  const { id, status, bytes, bodyAt, bodyEnd } = response;
+  const expected = status === STATUS.OK ? frame?.strongValues.get(id) : undefined;
+  if (expected) return Buffer.compare(expected, response.body()) === 0 ? status : DIFFERS;
   const isErrorReply = status === STATUS.OK && bodyAt < bodyEnd && bytes[bodyAt] === RESP_ERROR;
   return isErrorReply ? STATUS.BAD_REQUEST : status;
+}
+
+function startsValue(record: RecordCursor): boolean {
+  if (isPart(record.encoding)) return u32At(record.value(), PART_START_AT) === 0;
+  return record.kind === 'put';
 }
 
 function cacheRequest(id: number, record: RecordCursor, merge: boolean): Request {
@@ -422,13 +490,13 @@ function removeRequest(id: number, record: RecordCursor, merge: boolean, nowMs: 
   };
 }
 
-function strongRequest(id: number, record: RecordCursor, merge: boolean, nowMs: number): Request {
+function strongRequest(id: number, record: RecordCursor, keeps: boolean, nowMs: number): Request {
   const expires = record.expiryMs !== 0;
   return {
     id,
     opcode: OP_SET,
     namespace: NAMESPACE_STRONG,
-    flags: (expires ? FLAG_TTL : 0) | (expires || merge ? FLAG_IF_ABSENT : 0) | FLAG_AUTHOR,
+    flags: (expires ? FLAG_TTL : 0) | (expires || keeps ? FLAG_IF_ABSENT : 0) | FLAG_AUTHOR,
     author: Number(record.version()),
     deadlineMs: STRONG_DEADLINE_MS,
     encoding: record.encoding,

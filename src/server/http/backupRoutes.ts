@@ -4,7 +4,7 @@
  */
 
 import { mergeRejectionReason } from '../../admin/readiness.js';
-import { ALL_DATABASES } from '../../base/databases.js';
+import { ALL_DATABASES, DATABASE_RULE, isDatabase } from '../../base/databases.js';
 import { messageOf } from '../../base/errors.js';
 import { localBatchSender } from '../../cluster/repair/batches.js';
 import { incompleteReason } from '../../cluster/replication/completeness.js';
@@ -22,14 +22,16 @@ import { ClusterItems } from '../backup/clusterItems.js';
 import { PointInTimeReader } from '../backup/pointInTimeReader.js';
 import { Restore } from '../backup/restore.js';
 import { RestoreBuffers } from '../backup/restoreBuffers.js';
+import { restoreSelection } from '../backup/restoreSelection.js';
 import { type SourceDeps, selectSources } from '../backup/sourceNodes.js';
 import { findUnavailableShards, type ShardSelection } from '../backup/strongShards.js';
 import type { HttpExchange, Reply, RouteHandlers } from './exchange.js';
-import { flagOf } from './queryParameters.js';
+import { flagOf, parseDatabaseParameter } from './queryParameters.js';
 import { jsonReply, statusReply } from './replies.js';
 import type { RouteDeps } from './routeDeps.js';
 
-const FLAGS = { backup: ['plain', 'incomplete'], restore: ['merge'] };
+const FLAGS = { backup: ['plain', 'incomplete'], restore: ['merge', 'overwrite_strong'] };
+const VALUES = { backup: ['scope'], restore: ['scope', 'database', 'prefix'] };
 const ACCESS_ENDED = 'access has ended';
 const ONLY_THIS_NODE = 'to back up only this node, use --node (?scope=node over HTTP)';
 
@@ -62,6 +64,8 @@ interface Options {
   readonly scope: 'cluster' | 'node' | null;
   /** The flags that are set. */
   readonly flags: readonly string[];
+  readonly database: number | undefined;
+  readonly prefix: string;
 }
 
 /** The contents of a backup, and the response headers that name the parts left out. */
@@ -70,17 +74,26 @@ interface Plan extends BackupContents {
 }
 
 /** Returns the options of a request, or the reply that refuses it. */
-function parseOptions(text: string, allowed: readonly string[]): Options | Reply {
+function parseOptions(text: string, operation: keyof typeof FLAGS): Options | Reply {
+  const [allowed, values] = [FLAGS[operation], VALUES[operation]];
   const query = new URLSearchParams(text);
   const scope = query.get('scope');
   if (scope !== null && scope !== 'cluster' && scope !== 'node')
     return statusReply('BAD_REQUEST', 'scope must be node or cluster');
   const isValid = (name: string): boolean =>
-    name === 'scope' || (allowed.includes(name) && flagOf(query, name) !== undefined);
-  if ([...query.keys()].every(isValid))
-    return { scope, flags: allowed.filter((name) => flagOf(query, name)) };
-  const hint = `unknown query parameter; expected scope or ${allowed.join(' or ')}`;
-  return statusReply('BAD_REQUEST', hint);
+    values.includes(name) || (allowed.includes(name) && flagOf(query, name) !== undefined);
+  if (![...query.keys()].every(isValid)) {
+    const names = [...values, ...allowed].join(' or ');
+    return statusReply('BAD_REQUEST', `unknown query parameter; expected ${names}`);
+  }
+  const database = query.has('database') ? parseDatabaseParameter(text) : undefined;
+  if (!isDatabase(database ?? 0))
+    return statusReply('BAD_REQUEST', `database must be ${DATABASE_RULE}`);
+  const flags = allowed.filter((name) => flagOf(query, name));
+  if (flags.includes('merge') && flags.includes('overwrite_strong'))
+    return statusReply('BAD_REQUEST', 'a merge overwrites no strong key');
+  if (query.getAll('prefix').length > 1) return statusReply('BAD_REQUEST', 'give only one prefix');
+  return { scope, flags, database, prefix: query.get('prefix') ?? '' };
 }
 
 function describeSkipped({ count, skipped }: ShardSelection): string {
@@ -111,7 +124,7 @@ export class BackupRoutes {
   }
 
   #transfer(exchange: HttpExchange, name: keyof typeof FLAGS, principal: Principal): void {
-    const options = parseOptions(exchange.query, FLAGS[name]);
+    const options = parseOptions(exchange.query, name);
     if ('status' in options) this.#deps.reply(exchange, options);
     else if (this.#inProgress.has(name)) {
       this.#deps.reply(exchange, statusReply('BUSY', `a ${name} is already in progress`));
@@ -244,15 +257,19 @@ export class BackupRoutes {
   readonly #isOwnItem = (record: RecordCursor): boolean =>
     record.kind !== 'strongPut' && this.#deps.cluster.owns(record.key());
 
-  #restore(exchange: HttpExchange, transfer: Transfer, { scope, flags }: Options): void {
-    const { limits, clock, reply, progress, cluster } = this.#deps;
+  #restore(exchange: HttpExchange, transfer: Transfer, options: Options): void {
+    const { scope, flags, database, prefix } = options;
+    const { log, limits, clock, reply, progress, cluster } = this.#deps;
     const peers = this.#peers();
     const isPartial = scope === 'node' && peers !== undefined;
     const restore = new Restore({
       ...this.#deps,
       merge: flags.includes('merge'),
       peers,
-      isSelected: isPartial ? this.#isOwnItem : undefined,
+      overwritesStrong: flags.includes('overwrite_strong'),
+      forgetsDeletes: log !== undefined && peers === undefined,
+      isSelected: restoreSelection(database, prefix),
+      isOwn: isPartial ? this.#isOwnItem : undefined,
       maxSkewMs: progress?.maxVersionLeadMs(clock.nowMs()) ?? STANDALONE_MAX_SKEW_MS,
       checkMerge: () => mergeRejectionReason(progress, cluster),
       maxFrameBytes: limits.maxFrameBytes,

@@ -1,7 +1,7 @@
 import { existsSync, lstatSync, readFileSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { gunzipSync } from 'node:zlib';
-import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import { type Client, connect } from '../../../src/client/index.js';
 import { useTempDir } from '../../support/tempDir.js';
 import { orlop } from '../support/cli.js';
@@ -265,10 +265,47 @@ it('restores into a smaller node, and counts what did not fit', async () => {
   await large.stop();
   const small = await startServer({ flags: ['--memory', '16mb', '--max-value', '100kb'] });
   const restoreRun = await orlop(['restore', file, '--url', small.url, '--json']);
-  expect(restoreRun.stderr).toBe('');
+  expect(restoreRun.stderr).toMatch(/^{"incomplete":\["1 rejected .*","memory is full/);
   const { restored, refused, evicted } = JSON.parse(restoreRun.stdout);
   expect([restoreRun.code, restored, refused]).toEqual([1, 20_000, 1]);
   const { keys } = JSON.parse((await orlop(['stats', '--url', small.url, '--json'])).stdout);
   expect(evicted).toBe(restored - keys.count);
   await small.stop();
+});
+
+it('restores only what is selected, and a merge survives a restart', async () => {
+  const flags = ['--data-dir', temp.dataDir, '--fsync', 'always', '--max-value', '64kb'];
+  let server = await startServer({ flags });
+  const open = (database: number) => connect(server.url, { timeoutMs: 20_000, database });
+  let clients = [0, 3].map(open);
+  const stop = () => Promise.all(clients.map((it) => it.close())).then(() => server.stop());
+  onTestFinished(async () => void (await stop()));
+  const run = (...args: string[]) => orlop([...args, '--url', server.url, '--timeout', '20s']);
+  const present = () => Promise.all(clients.map((it) => it.call('EXISTS', 'a:1', 'b:1', 'parts')));
+  const file = join(temp.root, 'selected.orlop');
+  for (const client of clients) {
+    await client.setMany([
+      ['a:1', 1],
+      ['b:1', 2],
+    ]);
+    for (let n = 0; n < 10; n++) await client.call('RPUSH', 'parts', 'x'.repeat(20_000));
+  }
+  await run('backup', file);
+  for (const client of clients) await client.call('DEL', 'a:1', 'b:1', 'parts');
+  const init = { method: 'POST', body: readFileSync(file) };
+  const response = await fetch(`${server.httpUrl}/cache/restore?database=3&prefix=a:`, init);
+  expect(await response.json()).toMatchObject({ items: 6, restored: 1, unselected: 5 });
+  expect(await present()).toEqual([0, 1]);
+  expect(await run('restore', file, '--prefix', 'typo:')).toMatchObject({ code: 1 });
+  expect(await run('restore', file, '--database', '0', '--merge')).toMatchObject({
+    code: 0,
+    stdout: '3 of 6 items restored; 3 not selected\n',
+    stderr: expect.stringContaining('does not undo deletes'),
+  });
+  await clients[0]?.del('b:1');
+  await stop();
+  server = await startServer({ flags });
+  clients = [0, 3].map(open);
+  expect(await present()).toEqual([2, 1]);
+  expect(await clients[0]?.call('LLEN', 'parts')).toBe(10);
 });

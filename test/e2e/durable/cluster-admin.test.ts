@@ -151,8 +151,8 @@ describe('one cluster, whose nodes die in the last tests', () => {
   it('reports a change as pending without a majority', async () => {
     const [a, ...others] = cluster.abc;
     await Promise.all(others.map((server) => server.stop('SIGKILL')));
-    const { stdout } = await orlop(['cluster', 'set-weight', 'a', '2', '--url', a.url]);
-    expect(stdout).toContain('the change is pending');
+    const { code, stdout } = await orlop(['cluster', 'set-weight', 'a', '2', '--url', a.url]);
+    expect([code, stdout]).toEqual([1, expect.stringContaining('the change is pending')]);
   });
 });
 

@@ -78,7 +78,15 @@ it('restores strong keys into another shard count, and leaves a held lock alone'
   const lock = await to.strong.getWithMeta('lock');
   const before = await to.strong.setWithMeta('both', 'later');
   const outcome = { items, restored: items - 1, older: 1, expired: 0, refused: 0 };
-  expect(await run(target, 'restore', file, ...keys)).toEqual(outcome);
+  const first = await orlop(['restore', file, ...keys, '--url', target.url, '--timeout', '60s']);
+  const stderr = expect.stringMatching(/incomplete: 1 strong keys were kept.*--overwrite-strong/);
+  expect(first).toMatchObject({ code: 1, stderr });
+  expect(await to.strong.get('both')).toBe('later');
+  const restore = (...flags: string[]) => run(target, 'restore', file, ...keys, ...flags);
+  expect(await restore('--database', '0')).toMatchObject({ restored: 1, unselected: items - 1 });
+  expect(await restore('--prefix', 'bo', '--overwrite-strong')).toMatchObject({ restored: 2 });
+  // Strong keys that have the values of the backup are no omission.
+  expect(await restore()).toEqual({ ...outcome, restored: 1, older: items - 1 });
   await expectFilled(to);
   expect([await to.get('both'), await to.get('expiring')]).toEqual(['cache', undefined]);
   const both = await to.strong.getWithMeta('both');
@@ -90,12 +98,17 @@ it('restores strong keys into another shard count, and leaves a held lock alone'
   await to.strong.set('both', 'later');
   await to.strong.del('known key 7');
   const merged = await post(target, '/cache/restore?merge', await backUp(source));
-  expect(await merged.json()).toEqual({ ...outcome, restored: 1, older: items - 1 });
+  expect(await merged.json()).toEqual({
+    ...outcome,
+    restored: 1,
+    strong_restored: 1,
+    older: items - 1,
+  });
   await expectFilled(to);
   expect(await to.strong.get('both')).toBe('later');
 
   await Promise.all(KEYS.map((key) => from.strong.set(key, Buffer.alloc(12_000))));
-  const refused = await post(target, '/cache/restore', await backUp(source));
+  const refused = await post(target, '/cache/restore?overwrite_strong', await backUp(source));
   expect(await refused.json()).toMatchObject({
     code: 'NO_SPACE',
     detail: expect.stringContaining('raise --strong-memory'),

@@ -1,8 +1,10 @@
 import { describe, expect, it } from 'vitest';
 import {
   escapeControls,
+  exactValue,
   fileBytes,
   formatValue,
+  inexactNumberIn,
   jsonText,
   jsonValue,
 } from '../../../src/cli/formatValue.js';
@@ -55,5 +57,23 @@ describe('a value as JSON', () => {
       '{"type":"data","value":{"a":["1152921504606846976"]}}',
     );
     expect(jsonText(undefined)).toBe('null');
+  });
+});
+
+describe('a large number in JSON', () => {
+  it.each([
+    ['{"id":9007199254740993}', '9007199254740993'],
+    ['[1, -9007199254740992]', '-9007199254740992'],
+    ['1e999', '1e999'],
+    ['["9007199254740993", "\\" 9007199254740993", 9007199254740991, 1e30, 0.1]', undefined],
+  ])('is found in %s', (json, number) => {
+    expect(inexactNumberIn(json)).toBe(number);
+  });
+
+  it('is printed with all digits, on one line', () => {
+    const data = Buffer.from('{\n "id": 9007199254740993, "a b": "$& \u009b"\n}');
+    expect(jsonText({ value: exactValue({ encoding: 'json', data }) })).toBe(
+      '{"value":{"id":9007199254740993,"a b":"$& \\u009b"}}',
+    );
   });
 });

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import type { Timers } from '../../../src/base/timers.js';
 import type { Item } from '../../../src/cli/itemReader.js';
-import { Warmer } from '../../../src/cli/warm/warmer.js';
+import { isLoss, Warmer } from '../../../src/cli/warm/warmer.js';
 import { ManualTimers } from '../../support/manualTimers.js';
 
 /** A warmer whose sleeps advance the clock, and whose target records when it is written to. */
@@ -43,7 +43,7 @@ it('skips expired items, which is no loss', async () => {
   const { clock, warmer, writesMs } = setUp(Infinity);
   clock.advance(10);
   await warmer.copy([...items(2, clock.nowMs()), ...items(1, clock.nowMs() + 1)]);
-  expect([writesMs.length, [...warmer.skipped], warmer.hasLosses]).toEqual([
+  expect([writesMs.length, [...warmer.skipped], isLoss('expired')]).toEqual([
     1,
     [['expired', 2]],
     false,

@@ -34,19 +34,18 @@
         argv: >-
           {{ ['/usr/local/bin/orlop', 'restore', _orlop_staging.path ~ '/backup', '--json',
               '--timeout', '60s'] + _orlop_data_key_flags
-             + (['--merge'] if orlop_restore_merge | bool else []) }}
+             + (['--merge'] if orlop_restore_merge | bool else [])
+             + (['--overwrite-strong'] if orlop_restore_overwrite_strong | bool else []) }}
       register: _orlop_restore
       changed_when: true
       # The next task explains the exit code 1.
       failed_when: _orlop_restore.rc not in [0, 1]
 
-    - name: Check that no item was rejected
+    - name: Check that nothing was left out
       ansible.builtin.assert:
-        that: (_orlop_restore.stdout | from_json).refused == 0
+        that: _orlop_restore.rc == 0
         success_msg: "{{ _orlop_restore.stdout }}"
-        fail_msg: >-
-          Some items were rejected as too large, over a quota or with a future timestamp:
-          {{ _orlop_restore.stdout }}
+        fail_msg: "The restore is incomplete: {{ _orlop_restore.stderr }}"
 
     - name: Wait until the replicas are in sync
       orlop_wait:

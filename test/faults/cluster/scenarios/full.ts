@@ -146,7 +146,10 @@ class FullRun {
     const run = async (command: string): Promise<void> => {
       const args = [command, `${nodes.dataDirOf(0)}.orlop`, '--url', nodes.at(0).url];
       const { code, stderr } = await orlop(args, { variables: { ORLOP_AUTH_TOKEN: TOKEN } });
-      if (code !== 0) throw new Error(`orlop ${command} exited with ${code}: ${stderr}`);
+      // The nodes were full, so a restore may evict; the hit ratio shows how much.
+      const hasEvicted = /^orlop: incomplete: memory is full.*\n$/.test(stderr);
+      if (code !== 0 && !hasEvicted)
+        throw new Error(`orlop ${command} exited with ${code}: ${stderr}`);
     };
     await run('backup');
     await (await this.connect()).clear();
