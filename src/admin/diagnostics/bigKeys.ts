@@ -1,7 +1,7 @@
 /**
- * Finds the largest values among this node's keys, or in a sample of them. The hash table's order is
- * unrelated to keys and sizes, so any stretch of it is a fair sample. Each one starts where the last
- * has ended. A scan of all keys advances only while its client asks for it.
+ * Finds the largest values among this node's keys, or in a sample of them. The hash table's order
+ * is unrelated to keys and sizes, so any stretch of it is a fair sample. Each one starts where the
+ * last has ended. A scan of all keys advances only while its client asks for it.
  * The scan reads only item headers: it is no access for eviction, and loads nothing from disk.
  */
 import type { Runtime } from '../../base/runtime.js';

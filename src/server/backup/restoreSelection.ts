@@ -4,7 +4,7 @@ import type { RecordCursor } from '../../persistence/format/record.js';
 /** Whether a record is the last one of an item. */
 export const isItem = ({ kind }: RecordCursor): boolean => kind !== 'part' && kind !== 'remove';
 
-/** Selects the records of a database and a prefix, if any is given. Strong keys have no database. */
+/** Selects the records of a database and a prefix, if given. Strong keys have no database. */
 export function restoreSelection(
   database: number | undefined,
   prefix = '',

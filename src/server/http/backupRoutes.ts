@@ -75,7 +75,8 @@ interface Plan extends BackupContents {
 
 /** Returns the options of a request, or the reply that refuses it. */
 function parseOptions(text: string, operation: keyof typeof FLAGS): Options | Reply {
-  const [allowed, values] = [FLAGS[operation], VALUES[operation]];
+  const allowed = FLAGS[operation];
+  const values = VALUES[operation];
   const query = new URLSearchParams(text);
   const scope = query.get('scope');
   if (scope !== null && scope !== 'cluster' && scope !== 'node')
