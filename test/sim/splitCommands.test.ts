@@ -56,6 +56,33 @@ it('sends one request to each peer, and joins the replies in the order of the ke
   expect(cluster.node('a').relayed).toBe(4 * 2);
 });
 
+// Redis 7.4 takes time in proportion to the keys. A request for each slot took five times as much.
+it('sends a very large read in few parts, and slot by slot if a peer fails', async () => {
+  const cluster = settledCluster('a', 'b', 'c');
+  const socket = new RespSocket(cluster, 'a');
+  const absent = Array.from({ length: 4000 }, (_, n) => `absent:${n}`);
+  const mget = ['mget', ...KEYS, ...absent, ...KEYS];
+  const values = KEYS.map((key) => `$${key.length} ${key}`).join(' ');
+  const expected = `*4200 ${values} ${'$-1 '.repeat(4000)}${values}`;
+  expect(await socket.send(['mset', ...KEYS.flatMap((key) => [key, key])])).toBe('+OK');
+  expect(await socket.send(mget)).toBe(expected);
+  expect(await socket.send(['exists', ...mget.slice(1)])).toBe(':200');
+  expect(cluster.node('a').relayed).toBe(2 + 4 + 4);
+  cluster.cut('a', ['b']);
+  socket.write(mget);
+  await run(cluster, 10_000);
+  expect(await socket.read()).toBe(expected);
+});
+
+it('keeps a very large read between the writes around it', async () => {
+  const cluster = settledCluster('a', 'b', 'c');
+  const socket = new RespSocket(cluster, 'a');
+  const exists = ['exists', ...new Array<string[]>(100).fill(KEYS).flat()];
+  socket.write(...KEYS.map((key) => ['set', key, '1']), exists, ['del', ...KEYS], exists);
+  await run(cluster, 200);
+  expect(socket.transcript).toBe(`${'+OK\r\n'.repeat(100)}:10000\r\n:100\r\n:0\r\n`);
+});
+
 it("sends a read's commands as one batch for each peer, and replies in their order", async () => {
   const cluster = settledCluster('a', 'b', 'c');
   const socket = new RespSocket(cluster, 'a');

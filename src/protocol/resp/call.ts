@@ -62,6 +62,8 @@ export interface CallHead extends Omit<Call, 'commands'> {
   readonly commandBytes: number;
   /** Its blocking command has not been given a turn, and will wait if it gets nothing. */
   readonly mayBlock?: boolean;
+  /** Only for a part. `writeSlots` must follow its command. */
+  readonly slots?: readonly number[] | undefined;
 }
 
 /** The offsets of the limits (`security/callLimits.ts`) and of the origin in a CALL's value. */
@@ -93,8 +95,9 @@ function writeBytes(writer: FrameWriter, bytes: Uint8Array): void {
 }
 
 /** The size of the value of a CALL without limits. */
-export function valueSizeOf({ watched, commandBytes }: Omit<CallHead, 'version'>): number {
+export function valueSizeOf({ watched, commandBytes, slots }: Omit<CallHead, 'version'>): number {
   let bytes = 1 + LENGTH_BYTES + commandBytes;
+  if (slots !== undefined) bytes += SLOT_BYTES * (slots.length + 1);
   for (const { key } of watched) bytes += VERSION_BYTES + LENGTH_BYTES + key.length;
   return bytes;
 }
@@ -170,6 +173,12 @@ export function decodeLimits(bytes: Uint8Array, at: number, end: number): CallPr
 /** Where the slots of the part with the value `bytes[at, end)` start; `at` if it is too short. */
 export function slotsOffsetOf(bytes: Uint8Array, at: number, end: number): number {
   return Math.max(at, end - SLOT_BYTES * (1 + u16At(bytes, end - SLOT_BYTES)));
+}
+
+/** Ends the value of a part. */
+export function writeSlots(writer: FrameWriter, slots: readonly number[]): void {
+  for (const slot of slots) writer.u16(slot);
+  writer.u16(slots.length);
 }
 
 /** The slots of the part with the value `bytes[at, end)`. */

@@ -85,6 +85,8 @@ export interface ConnectionState extends RespClient {
   readonly access: {
     readonly limits: CallLimits | undefined;
     readonly nowMs: number;
+    /** Whether a read of several slots may be sent as parts to their masters. */
+    readonly mayReadParts: boolean;
     /** Whether a call that is routed by this key may run at once. */
     mayCall(key: Routed | undefined): boolean;
     /** Follows such a call, with the work that it has done. */

@@ -74,6 +74,10 @@ export class DirectAccess implements ServeOptions {
     return (this.mode & MODE.ZONE_READS) === 0 ? this.#engine.routes : undefined;
   }
 
+  get mayReadParts(): boolean {
+    return (this.mode & (MODE.SPLITS | MODE.LOCAL_READS)) === MODE.SPLITS;
+  }
+
   /** Starts a run of commands. The session has no requests that are not submitted. */
   begin(): void {
     const { pipeline, clock, view } = this.#client.host.thread;

@@ -22,9 +22,9 @@ import { inTurn } from './inTurn.js';
 import { partsOf, routingKeyOf, sendCall } from './keyedCommands.js';
 import type { KeyedCommand, ParsedCommand } from './parsedCommand.js';
 import { hasScript, prepareScript } from './scriptCommands.js';
-import type { Outcome } from './serverCommand.js';
+import type { EncodedReplies, Outcome } from './serverCommand.js';
 import { SERVER_COMMANDS } from './serverCommandTable.js';
-import { isSplit, runSplit } from './splitBatch.js';
+import { isReadByNode, isSplit, readByNode, runSplit } from './splitBatch.js';
 import { execAbortError, queueCommand } from './transactionCommands.js';
 
 /** Starting a command with no more arguments than this fits in the lowest budget of work. */
@@ -136,11 +136,17 @@ function send(client: ConnectionState, parsed: KeyedCommand): void {
     sendCall(client, parts);
     return;
   }
-  const sequence = client.replies.reserve();
-  runSplit(client, name, [parsed.copy()]).then(
-    (replies) => client.complete(sequence, replies),
-    (thrown) => client.complete(sequence, errorReplyOf(thrown)),
-  );
+  const command = parsed.copy();
+  const answer = (run: () => Promise<EncodedReplies>): Promise<void> => {
+    const sequence = client.replies.reserve();
+    return run().then(
+      (replies) => client.complete(sequence, replies),
+      (thrown) => client.complete(sequence, errorReplyOf(thrown)),
+    );
+  };
+  if (isReadByNode(client, command))
+    client.afterEarlierCommands(() => client.holdUntil(answer(() => readByNode(client, command))));
+  else void answer(() => runSplit(client, name, [command]));
 }
 
 function startKeyed(client: ConnectionState, parsed: KeyedCommand): void {

@@ -24,6 +24,7 @@ import { copyRange } from '../../protocol/resp/replyWriter.js';
 import { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUS } from '../../protocol/status.js';
 import {
+  FLAG_SLOTS,
   FLAG_WITH_META,
   OP_CALL,
   OP_PUBLISH,
@@ -217,7 +218,7 @@ export class RespSession extends Session {
       this.writes.addSlot(this.#thread.view.hasPeers ? slot : ANY_SLOT);
     }
     this.#uses |= isReadOnly ? USE.READ : USE.WRITE;
-    const flags = callObserver === undefined ? 0 : FLAG_WITH_META;
+    const flags = (callObserver === undefined ? 0 : FLAG_WITH_META) | (head.slots ? FLAG_SLOTS : 0);
     frame.reserve(size);
     const start = frame.extend(REQUEST_HEADER_BYTES + keyBytes);
     const { view } = frame;

@@ -8,6 +8,9 @@
  * A key has one slot, and the slot's CALL has its pieces in the order of the commands, so each key
  * sees its commands in order. Everything that can be refused in advance is checked before the first
  * CALL is sent.
+ *
+ * A read that is too large for the core has a *part* for many keys of a peer in place of their
+ * slots' CALLs, which would cost several times as much for each key.
  */
 import { storedKey } from '../../base/databases.js';
 import { ignore } from '../../base/ignore.js';
@@ -16,7 +19,7 @@ import { COST, chargeObjects, chargeWork } from '../../base/workBudget.js';
 import { maxUnreadBytes } from '../../pipeline/limits.js';
 import { StatusError } from '../../protocol/errors.js';
 import type { FrameWriter } from '../../protocol/frameWriter.js';
-import { hitsOf, missesOf, NOT_WATCHING } from '../../protocol/resp/call.js';
+import { hitsOf, missesOf, NOT_WATCHING, writeSlots } from '../../protocol/resp/call.js';
 import { ARRAY, digitsOf, writeHeader } from '../../protocol/resp/command.js';
 import { error, OK, ReplyError } from '../../protocol/resp/reply.js';
 import { integerAt, replyEnd } from '../../protocol/resp/replyBounds.js';
@@ -24,6 +27,7 @@ import { copyRange, ReplyWriter } from '../../protocol/resp/replyWriter.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUS } from '../../protocol/status.js';
 import { ClientPrincipal } from '../../security/clientPrincipal.js';
+import type { Member } from '../../topology/topology.js';
 import { arityError } from '../engine/redisCommand.js';
 import { authorizeKey, takeRate } from './authorization.js';
 import type { ConnectionState } from './connectionState.js';
@@ -49,10 +53,18 @@ interface Piece {
 interface SlotCall {
   readonly key: Pick<Routed, 'bytes' | 'keyAt' | 'keyEnd'>;
   readonly pieces: Piece[];
+  /** For a part: the slot of each key. */
+  slots?: number[];
 }
 
 /** The CALLs that are sent together. More would crowd out the forwarded requests of others. */
 const WINDOW_CALLS = 128;
+/** Each key may bring a large value, so a window has few parts, of limited size. */
+const WINDOW_PARTS = 4;
+const PART_KEYS = 1024;
+const PART_KEY_BYTES = 32 * 1024;
+/** The core splits smaller commands by node, without waiting for earlier ones. */
+const MIN_BY_NODE_BYTES = 48 * 1024;
 const ERROR_MARK = '-'.charCodeAt(0);
 const LF = 0x0a;
 const LENGTH_BYTES = 4;
@@ -116,12 +128,21 @@ class SplitBatch {
   /** The first error of a CALL, and the number of those that certainly did not run. */
   #failure: Error | undefined;
   #refusals = 0;
+  #hasErrorReply = false;
   /** This command's part of the client's `collectedBytes`. */
   #heldBytes = 0;
 
-  constructor(client: ConnectionState, name: string) {
+  /** The last part of each peer. Undefined if all keys go by slot. */
+  readonly #parts: Map<Member, { group: number; slots: number[]; keyBytes: number }> | undefined;
+
+  constructor(client: ConnectionState, name: string, isByNode = false) {
     this.#client = client;
     this.#name = name;
+    this.#parts = isByNode ? new Map() : undefined;
+  }
+
+  get hasFailed(): boolean {
+    return this.#failure !== undefined || this.#hasErrorReply;
   }
 
   /** Charges the running budget. Throws `ReplyError` or `StatusError` if it must not run. */
@@ -162,17 +183,37 @@ class SplitBatch {
       chargeObjects(2);
       authorizeKey(this.#client, command, bytes, keyAt, keyEnd);
       checkKey(this.#client, bytes, keyAt, keyEnd);
-      const group = this.#groupOf(bytes, keyAt, keyEnd);
+      const part = this.#addToPart(bytes, keyAt, keyEnd);
+      const group = part?.group ?? this.#groupOf(bytes, keyAt, keyEnd);
       const last = this.#calls.get(group)?.pieces.at(-1);
       const piece =
         last?.source === source
           ? last
           : this.#addPiece(group, { bytes, keyAt, keyEnd }, source, [nameAt, nameEnd]);
+      if (part?.slots.length === 1) (this.#calls.get(group) as SlotCall).slots = part.slots;
       piece.count += command.name === 'mset' && reader.next() ? 2 : 1;
       piece.ranges.push(at, reader.end + 2);
       pieces.push(piece);
     }
     return pieces;
+  }
+
+  /** Undefined unless the key's master is a peer. That peer checks the slots again. */
+  #addToPart(bytes: Uint8Array, at: number, end: number) {
+    if (this.#parts === undefined) return undefined;
+    const { host, session, database } = this.#client;
+    const key = storedKey(database, bytes.subarray(at, end));
+    const peer = host.thread.pipeline.directAccessTo(session, key);
+    if (typeof peer === 'number') return undefined;
+    let part = this.#parts.get(peer);
+    if (part === undefined || part.slots.length === PART_KEYS || part.keyBytes > PART_KEY_BYTES) {
+      part = { group: -1 - this.#calls.size, slots: [], keyBytes: 0 };
+      this.#parts.set(peer, part);
+    }
+    chargeWork((end - at) * COST.textByte);
+    part.slots.push(slotOfName(bytes, at, end));
+    part.keyBytes += end - at;
+    return part;
   }
 
   /** The key's slot. Under range partitioning, keys of one slot can have different owners. */
@@ -201,9 +242,9 @@ class SplitBatch {
     const isRateCounted = principal instanceof ClientPrincipal && principal.hasRateLimit;
     return new Promise((resolve) => {
       let pending = calls.length;
-      for (const { key, pieces } of calls) {
+      for (const { key, pieces, slots } of calls) {
         const commandBytes = pieces.reduce((sum, piece) => sum + sizeOf(piece), 0);
-        const head = { version, watched: NOT_WATCHING, commandBytes, isRateCounted };
+        const head = { version, watched: NOT_WATCHING, commandBytes, isRateCounted, slots };
         const frame = session.beginCall(
           key,
           head,
@@ -214,6 +255,7 @@ class SplitBatch {
           },
         );
         for (const piece of pieces) writePiece(frame, piece);
+        if (slots !== undefined) writeSlots(frame, slots);
       }
       this.#client.submit();
       if (calls.length === 0) resolve();
@@ -243,6 +285,7 @@ class SplitBatch {
       piece.replyEnd = at;
       if (piece.ranges.length > 0 && replies.bytes[piece.replyAt] === ERROR_MARK)
         piece.failure = Buffer.from(replies.bytes.subarray(piece.replyAt + 1, at - 2)).toString();
+      this.#hasErrorReply ||= piece.failure !== undefined;
     }
   }
 
@@ -335,4 +378,34 @@ export async function runSplit(
   } finally {
     batch.release();
   }
+}
+
+/** Whether a command that `isSplit` is for `readByNode`. */
+export function isReadByNode({ access, host }: ConnectionState, source: KeyedCommand): boolean {
+  if (source.command.category !== 'read' || source.size < MIN_BY_NODE_BYTES) return false;
+  return access.mayReadParts && host.thread.view.topology?.partitioner === 'hash';
+}
+
+/**
+ * Like `runSplit`. The pipeline cannot order a part, so no other command of the connection may be
+ * in flight. Nor can it send one elsewhere, so after any failure the read is repeated slot by slot.
+ */
+export async function readByNode(
+  client: ConnectionState,
+  source: KeyedCommand,
+): Promise<EncodedReplies> {
+  const { name } = source.command;
+  const batch = new SplitBatch(client, name, true);
+  try {
+    const calls = await inTurn(client, name, () => batch.plan([source]));
+    const sendInWindows = async (rest: SlotCall[], size: number): Promise<void> => {
+      while (rest.length > 0 && !batch.hasFailed) await batch.send(rest.splice(0, size));
+    };
+    const [parts, own] = [calls.filter(({ slots }) => slots), calls.filter(({ slots }) => !slots)];
+    await Promise.all([sendInWindows(parts, WINDOW_PARTS), sendInWindows(own, WINDOW_CALLS)]);
+    if (!batch.hasFailed) return batch.join();
+  } finally {
+    batch.release();
+  }
+  return runSplit(client, name, [source]);
 }
