@@ -232,6 +232,21 @@ describe('cluster status', () => {
     expect(health).toEqual({ overall: 'degraded', issues: ['b rejects'] });
   });
 
+  test('is degraded by a certificate for other hosts, unless all nodes share a name', () => {
+    const healthOf = (...covers: boolean[]) => {
+      const base = { keys: 0, memoryBytes: 0, uptimeMs: 0 };
+      const entries = covers.map(
+        (it, n) => ['abc'.charAt(n), { ...base, certificateCoversHost: it }] as const,
+      );
+      return statusDocument(sourcesOf(three, all, { stats: new Map(entries) })).health;
+    };
+    expect(healthOf(false, false, false).overall).toBe('healthy');
+    expect(healthOf(true, true, false)).toEqual({
+      overall: 'degraded',
+      issues: [expect.stringContaining('the TLS certificate of c is not valid')],
+    });
+  });
+
   test('is degraded by a foreign node or a member without state', () => {
     const healthOf = (id: string, cluster: string): unknown => {
       const figures = new Map([[id, { keys: 0, memoryBytes: 0, uptimeMs: 0, cluster }]]);
