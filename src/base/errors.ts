@@ -13,7 +13,9 @@ const PLAIN_TEXT_REASONS = ['wrong version number', 'packet length too long'];
 /** The message of any thrown value. That of a TLS failure is reduced to its reason. */
 export function messageOf(error: unknown): string {
   if (!(error instanceof Error)) return String(error);
-  const reason = OPENSSL_ERROR.exec(error.message)?.[1];
+  // A call of the in-process cache must run no regular expression: see `characters.ts`.
+  const mayBeTls = String(error.message).includes(':SSL routines:');
+  const reason = mayBeTls ? OPENSSL_ERROR.exec(error.message)?.[1] : undefined;
   if (reason === undefined) return error.message;
   if (PLAIN_TEXT_REASONS.includes(reason)) return 'the other side does not use TLS';
   return `TLS failed: ${reason}`;
