@@ -19,7 +19,7 @@ import { FRAGMENT_BYTES, readMessages } from '../sockets/frameFastPath.js';
 import { FrameMasker, fragmentedFrames } from '../sockets/frameMasker.js';
 import { limitTlsRecords } from '../sockets/tlsRecords.js';
 import { CLOSE_ABNORMAL } from './handshake.js';
-import { toConnectionOptions } from './nodeTls.js';
+import { requireNameCheck, toConnectionOptions } from './nodeTls.js';
 import type { TlsOptions, TlsProvider } from './options.js';
 import type { Socket, SocketEvents, SocketFactory } from './socket.js';
 
@@ -72,6 +72,7 @@ function openWithProvider(url: string, events: SocketEvents, provide: TlsProvide
 }
 
 function openSocket(url: string, events: SocketEvents, tls: object): Socket {
+  requireNameCheck(url);
   let cause: unknown;
   let stream: ReadingSocket | undefined;
   // The options of the HTTP request have a `path`, which would name a Unix socket.
@@ -97,7 +98,8 @@ function openSocket(url: string, events: SocketEvents, tls: object): Socket {
     events.onMessage(new Uint8Array(data.buffer, data.byteOffset, data.byteLength));
   });
   socket.on('error', (error) => {
-    cause ??= error;
+    // Bun 1.3 passes the event, which shows its message in no other way.
+    cause ??= IS_NODE || error instanceof Error ? error : new Error((error as Error).message);
   });
   if (IS_NODE) {
     // These are the bytes that go through `ws`: all with TLS, and otherwise pings and pongs.

@@ -9,6 +9,21 @@ import type { TlsOptions } from './options.js';
 
 const NAMES = optionNames<TlsOptions>({ ca: true, cert: true, key: true, servername: true });
 
+const { bun } = process.versions;
+
+const isBunBefore = (version: string): boolean =>
+  bun !== undefined && bun.localeCompare(version, 'en', { numeric: true }) < 0;
+
+/** Throws if the runtime would accept any certificate of the CA for `url`, whatever its names. */
+export function requireNameCheck(url: string): void {
+  if (!isBunBefore('1.4') || !url.startsWith('wss:')) return;
+  const { hostname } = new URL(url);
+  if (hostname.startsWith('[') || isIp(hostname))
+    throw new Error(
+      `Bun ${bun} does not check the certificate of an IP address: use a DNS name, or Bun 1.4`,
+    );
+}
+
 /** node:tls ignores a `ca` that is not PEM, such as a path, and then trusts no server. */
 function pemOf(tls: TlsOptions, name: 'ca' | 'cert' | 'key'): string | undefined {
   const value = tls[name];
@@ -34,6 +49,8 @@ export function toConnectionOptions(tls: TlsOptions): ConnectionOptions {
   checkOptions(tls, NAMES);
   const { servername } = tls;
   checkServerName(servername);
+  if (servername !== undefined && isBunBefore('1.5'))
+    throw new InvalidArgumentError(`Bun ${bun} ignores tls.servername, which needs Bun 1.5`);
   const authorities = pemOf(tls, 'ca');
   const ca = authorities && withTrustAnchors(authorities);
   const cert = pemOf(tls, 'cert');
@@ -43,7 +60,10 @@ export function toConnectionOptions(tls: TlsOptions): ConnectionOptions {
   }
   try {
     const secureContext = createSecureContext({ ca, cert, key, minVersion: 'TLSv1.2' });
-    return { secureContext, rejectUnauthorized: true, ...(servername && { servername }) };
+    const checks = { rejectUnauthorized: true, ...(servername && { servername }) };
+    // The `ws` of an older Bun reads only this option of its own.
+    const forBun = isBunBefore('1.5') && { tls: { ca, cert, key, ...checks } };
+    return { secureContext, ...checks, ...forBun };
   } catch (error) {
     throw new InvalidArgumentError(`tls.cert and tls.key cannot be used: ${messageOf(error)}`);
   }

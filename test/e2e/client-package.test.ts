@@ -12,10 +12,12 @@ import {
 } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { packageFile, packageRoot } from '../../src/base/packageRoot.js';
 import * as source from '../../src/client/index.js';
 import { tempDir } from '../support/tempDir.js';
+import { VARIANT } from '../support/tier.js';
+import { makeAuthority, makeCertificate, writeCertificate } from './support/certificates.js';
 import { plainEnvironment, startServer, type TestServer } from './support/server.js';
 
 const NODE = process.env.ORLOP_TEST_NODE ?? process.execPath;
@@ -234,6 +236,38 @@ describe('the installed client', () => {
     };
     write('tsconfig.json', JSON.stringify({ compilerOptions, files }));
     expect(await run(tool('typescript', 'bin', 'tsc'))).toBe('');
+  });
+
+  it('uses TLS on Bun 1.3, and refuses what that cannot verify', VARIANT, async () => {
+    const [issuer, stranger] = await Promise.all([makeAuthority(), makeAuthority()]);
+    const own = await makeCertificate({ issuer });
+    const tls = { ca: issuer.cert, cert: own.cert, key: own.key };
+    const flags = [
+      ...writeCertificate(folder, 'node', own),
+      ...['--tls-ca', join(application, write('ca.pem', tls.ca)), '--tls-client-auth', 'required'],
+    ];
+    const secure = await startServer({ flags, tls });
+    onTestFinished(async () => void (await secure.stop('SIGKILL')));
+    const named = `wss://localhost:${secure.port}`;
+    const cases = [
+      [named, tls, /^connected$/],
+      [named, { ...tls, ca: stranger.cert }, /TLS handshake failed/],
+      [named, { ...tls, servername: 'localhost' }, /needs Bun 1.5/],
+      [secure.url, tls, /use a DNS name, or Bun 1.4/],
+    ] as const;
+    const program = `
+      import { connect } from '@orlop/client';
+      for (const [url, tls] of ${JSON.stringify(cases)}) {
+        const first = new Promise((onEvent) => connect(url, { tls, onEvent }));
+        const { type, error } = await first.catch((error) => ({ error }));
+        console.log(error?.message ?? type);
+      }
+      process.exit();`;
+    const name = `@oven/bun-${process.platform}-${process.arch.replace('arm64', 'aarch64')}`;
+    await install(join(folder, 'bun'), `${name}@1.3.14`);
+    const bun = join(folder, 'bun', 'node_modules', name, 'bin', 'bun');
+    const output = await run([bun, write('tls.mjs', program)], application, { DO_NOT_TRACK: '1' });
+    expect(output.trim().split('\n')).toEqual(cases.map(([, , it]) => expect.stringMatching(it)));
   });
 
   it("passes the client's smoke tests", async () => {
