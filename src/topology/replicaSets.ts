@@ -65,6 +65,24 @@ function groupOf(all: readonly Member[], { target }: Topology): Group {
   return { owners, inSync, forgotten, majority, needsAll, quorum: { voters, size } };
 }
 
+/**
+ * Whether an owner is in sync or, if too few are, one of those that were demoted last. Together
+ * they have every write that a quorum has acknowledged. An owner that left earlier adds nothing,
+ * and may have keys whose deletes it has missed. A forgotten owner has lost its data.
+ */
+export function isAmongLastInSync(topology: Topology, group: Group, id: string): boolean {
+  const { owners, inSync, forgotten, majority, needsAll } = group;
+  if (inSync.includes(id)) return true;
+  const layout = topology.previous ?? topology.target;
+  const demotedAt = (it: string): number => memberOf(layout, it)?.demotedAt ?? 0;
+  const demoted = owners.filter((it) => !inSync.includes(it) && !forgotten.includes(it));
+  const missing = Math.max(0, (needsAll ? 1 : majority) - inSync.length);
+  return demoted
+    .sort((a, b) => demotedAt(b) - demotedAt(a))
+    .slice(0, missing)
+    .includes(id);
+}
+
 function replicaSetOf(previous: Group, target: Group): ReplicaSet {
   const holders = previous.owners.length > 0 ? previous : target;
   const { owners, forgotten, quorum } = holders;

@@ -11,7 +11,9 @@
  * oversized collection that does not fit into memory beside its older value.
  *
  * If the latest history is only in damaged copies, none of them can replace the others: each may
- * lack any key. This node then merges all copies, and keeps the highest version of each key.
+ * lack any key. This node then merges all copies, and keeps the highest version of each key. It
+ * also merges if no copy has a history: the database has just become durable, or its copies are
+ * from a release that logged no positions.
  *
  * The new term plays the part of Raft's no-op. Writes begin only once a quorum has it, so no older
  * history can be adopted after them, however long it is.
@@ -24,7 +26,12 @@ import { CONDITION, inexact, type Position, UNKNOWN } from '../../persistence/wa
 import { ask } from '../../pipeline/walk.js';
 import { STATUS } from '../../protocol/status.js';
 import { toLatin1 } from '../../protocol/text.js';
-import { haveAllWrites, mayTakeOver, type ReplicaSet } from '../../topology/replicaSets.js';
+import {
+  haveAllWrites,
+  isAmongLastInSync,
+  mayTakeOver,
+  type ReplicaSet,
+} from '../../topology/replicaSets.js';
 import type { Topology } from '../../topology/topology.js';
 import {
   decodeReplicaResponse,
@@ -125,8 +132,10 @@ export class Takeover {
     const partitions = [...decided].filter(([it, set]) => this.#mayHaveLostWrites(it, set)).length;
     yield* this.#apply({ preamble: Buffer.concat(this.#preambles), entries: [] });
     const damaged = this.#latestDamaged(decided);
-    if (damaged.size > 0) yield* this.#merge(damaged);
-    let left = [...decided.keys()].filter((it) => !damaged.has(it));
+    const unordered = this.#withoutHistory(decided);
+    yield* this.#merge(damaged, (it, id) => this.#answers.get(it)?.has(id) === true);
+    yield* this.#merge(unordered, (it, id) => this.#isLatestInSync(it, id));
+    let left = [...decided.keys()].filter((it) => !damaged.has(it) && !unordered.has(it));
     while (left.length > 0) left = yield* this.#adopt(left);
     yield* this.#beginTerm([...decided.keys()]);
     if (partitions > 0) this.#context.log.warn({ partitions }, LOST_QUORUM_MESSAGE);
@@ -210,13 +219,36 @@ export class Takeover {
     return positions;
   }
 
+  /** Finds the partitions of which no copy has been through a takeover, and this node's positions. */
+  #withoutHistory(sets: ReadonlyMap<number, ReplicaSet>): Map<number, Position> {
+    const positions = new Map<number, Position>();
+    for (const partition of sets.keys()) {
+      const answers = [...(this.#answers.get(partition) as Answers).values()];
+      if (answers.every((it) => it.databases === 0 && !isDamaged(it)))
+        positions.set(partition, this.#context.logs.positionOf(partition));
+    }
+    return positions;
+  }
+
+  /** Whether a holder's copy is needed, and recent enough, for a merge of copies without history. */
+  #isLatestInSync(partition: number, id: string): boolean {
+    const { topology, sets } = this.#options;
+    const { holders } = sets.get(partition) as ReplicaSet;
+    return (
+      this.#answers.get(partition)?.has(id) === true && isAmongLastInSync(topology, holders, id)
+    );
+  }
+
   /**
-   * Merges the copy of each node that has answered into this node's. The result counts as damaged
-   * until the new term begins, so if this takeover is interrupted, the next one merges again.
+   * Merges the copies of other nodes into this node's. The result keeps its position until the new
+   * term begins, so if this takeover is interrupted, the next one merges again.
    */
-  *#merge(positions: ReadonlyMap<number, Position>): Task {
+  *#merge(
+    positions: ReadonlyMap<number, Position>,
+    isSource: (partition: number, id: string) => boolean,
+  ): Task {
     for (const id of this.answered) {
-      const held = new Map([...positions].filter(([it]) => this.#answers.get(it)?.has(id)));
+      const held = new Map([...positions].filter(([it]) => isSource(it, id)));
       if (held.size > 0) yield* this.#copy(this.#options.followerOf(id), held, 'merge');
     }
   }
