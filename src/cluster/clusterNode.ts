@@ -63,6 +63,7 @@ import { watchKeys } from './transport/keyWatch.js';
 import { PlainChannel } from './transport/plainChannel.js';
 import { throttledErrorLogger } from './transport/throttledLogger.js';
 import { openUdp, type UdpSocket } from './transport/udp.js';
+import { watchForOlderPeers } from './upgrade/olderPeers.js';
 
 /** The running cluster services of one node. */
 export interface ClusterNode {
@@ -429,6 +430,7 @@ async function openNetwork(options: ClusterOptions): Promise<Network> {
     ...systemRuntime,
   });
   logChanges(gossip, log);
+  watchForOlderPeers({ ...systemRuntime, gossip, log, onFatal: options.failed });
   view.identify(gossip.self.id);
   const close = async (): Promise<void> => {
     watch?.cancel();

@@ -19,6 +19,7 @@ import { laneCount, storeOptions } from '../persistence/storeOptions.js';
 import type { TlsCredentials } from '../security/tlsFiles.js';
 import { type LoadingServer, openLoadingServer } from '../server/listeners/loadingServer.js';
 import { Store } from '../store/store.js';
+import { prepareUpgrade } from './versionChecks.js';
 
 export interface DurableStore {
   readonly store: Store;
@@ -41,6 +42,7 @@ export async function openStore(
     const store = createStore(config, storeOptions(config, threads));
     return { store, dataLog: undefined, loadingServer: undefined };
   }
+  await prepareUpgrade(config, folder, log);
   // Imported lazily, so that a node without a data directory pays nothing for it.
   const { DataLog } = await import('../persistence/dataLog.js');
   const keys = new DataKeys(config.dataKeys ?? []);

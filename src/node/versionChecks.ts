@@ -2,20 +2,42 @@
 
 import { StandaloneVersion } from '../admin/versionRaise.js';
 import { codeOf } from '../base/errors.js';
+import type { Logger } from '../base/logger.js';
+import { systemRuntime } from '../base/runtime.js';
+import { withStateErrors } from '../cluster/metadata/controllerSetup.js';
 import { startingVersion } from '../cluster/metadata/startingVersion.js';
+import { checkFormats } from '../cluster/upgrade/directoryCheck.js';
+import { convertFirstRelease } from '../cluster/upgrade/firstRelease.js';
+import { checkSavedPeers } from '../cluster/upgrade/olderPeers.js';
 import type { Config } from '../config/config.js';
-import { systemDevice } from '../persistence/disk/device.js';
+import { type Device, encryptedDevice, systemDevice } from '../persistence/disk/device.js';
+import { DataKeys } from '../persistence/disk/encryption.js';
 import { recordVersion } from '../persistence/disk/versionFile.js';
 import { failFastDevice } from '../persistence/disk/writeBehind.js';
 import { toFolderError } from '../persistence/recovery/open.js';
 
+const deviceOf = ({ dataKeys = [] }: Config): Device => encryptedDevice(new DataKeys(dataKeys));
+
 /** Call before anything is written. Throws `InputError` if the release cannot use the directory. */
 export function checkDirectoryVersion(config: Config): void {
   try {
-    startingVersion(config);
+    if (config.dataDir !== undefined) checkFormats(deviceOf(config), config.dataDir);
   } catch (error) {
     // Opening the data log explains a path that is not a directory.
     if (codeOf(error) !== 'ENOTDIR') throw toFolderError(error, config.dataDir ?? '');
+  }
+}
+
+/** Prepares a directory of an earlier release, before its log is opened. Throws `InputError`. */
+export async function prepareUpgrade(config: Config, folder: string, log: Logger): Promise<void> {
+  const isGossipEnabled = config.cluster.gossipEnabled;
+  if (isGossipEnabled) await checkSavedPeers(config);
+  try {
+    const deps = { ...systemRuntime, device: deviceOf(config), isGossipEnabled };
+    if (withStateErrors(() => convertFirstRelease(deps, folder)))
+      log.info({ folder }, 'converted the data directory of the first release');
+  } catch (error) {
+    if (codeOf(error) !== 'ENOTDIR') throw toFolderError(error, folder);
   }
 }
 

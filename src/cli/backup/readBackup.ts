@@ -3,10 +3,12 @@ import { once } from 'node:events';
 import { createReadStream } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import { pipeline, type Readable } from 'node:stream';
+import { buffer } from 'node:stream/consumers';
 import { createGunzip } from 'node:zlib';
 import { InputError, messageOf } from '../../base/errors.js';
 import { BackupReader, GZIP_FIRST_BYTE } from '../../persistence/backup/backupReader.js';
 import type { DataKeys } from '../../persistence/disk/encryption.js';
+import { endsWithFirstFooter, FIRST_TAIL_BYTES } from '../../persistence/format/earlierLayouts.js';
 import type { RecordCursor } from '../../persistence/format/record.js';
 import { OrlopError } from '../../protocol/errors.js';
 import type { Shell } from '../context.js';
@@ -33,6 +35,13 @@ export async function isFile(file: string): Promise<boolean> {
   return file !== '-' && (await stat(file)).isFile();
 }
 
+/** Only the end of a backup shows its layout, which the reader needs from the beginning. */
+async function hasFirstLayout(file: string): Promise<boolean> {
+  if (!(await isFile(file))) return false;
+  const start = Math.max(0, (await stat(file)).size - FIRST_TAIL_BYTES);
+  return endsWithFirstFooter(await buffer(createReadStream(file, { start })));
+}
+
 /**
  * Reads a backup, calling `onRecord` for each item and awaiting `afterChunk` after each chunk.
  * Returns the item count. Throws `InputError` if the backup is damaged or unreadable.
@@ -45,6 +54,7 @@ export async function readBackup(
   const { file, keys, shell } = source;
   const reader = new BackupReader(Number.POSITIVE_INFINITY, onRecord, keys);
   try {
+    reader.hasFirstLayout = await hasFirstLayout(file);
     for await (const chunk of await openBackup(file, shell)) {
       reader.push(chunk as Buffer);
       await afterChunk();

@@ -1,6 +1,6 @@
 /** Requests a backup from a node, which does all the work, also for a whole cluster. */
 import type { IncomingHttpHeaders } from 'node:http';
-import { DisconnectedError, OrlopError } from '../../protocol/errors.js';
+import { DisconnectedError } from '../../protocol/errors.js';
 import { MISSING_SHARDS_HEADER, SKIPPED_NODES_HEADER } from '../../protocol/http/backupHeaders.js';
 import { ROUTE_BY_ID } from '../../protocol/http/httpRoutes.js';
 import type { ClientShell } from '../connectionFlags.js';
@@ -29,31 +29,15 @@ async function* explainingAborts(chunks: Chunks): Chunks {
   }
 }
 
-async function post(options: readonly string[], shell: ClientShell): Promise<Chunks> {
-  const { method, path } = ROUTE_BY_ID.backUp;
-  const onHeaders = (headers: IncomingHttpHeaders): void => warnOfOmissions(headers, shell);
-  const url = `${path}?${options.join('&')}`;
-  return explainingAborts(await streamFromNode(url, shell, { method, onHeaders }));
-}
-
-/**
- * Streams a backup, given its other query options. The scope is always named: a build of cluster
- * version 1 then refuses the request, where it would otherwise back up only itself.
- */
+/** Streams a backup, given its other query options. */
 export async function requestBackup(
   scope: 'cluster' | 'node',
   options: readonly string[],
   given: ClientShell,
 ): Promise<Chunks> {
-  const { path } = ROUTE_BY_ID.whoAmI;
-  const shell = scope === 'node' ? given : await pickReachableNode(path, given);
-  try {
-    return await post([`scope=${scope}`, ...options], shell);
-  } catch (error) {
-    const isOlderBuild = error instanceof OrlopError && /^unknown query/.test(error.message);
-    if (!isOlderBuild) throw error;
-    if (scope === 'node') return post(options, shell);
-    const hint = 'ask a node that has been upgraded, use the CLI of its release, or pass --node';
-    throw new OrlopError('UNSUPPORTED', `this node is too old to back up its cluster: ${hint}`);
-  }
+  const shell = scope === 'node' ? given : await pickReachableNode(ROUTE_BY_ID.whoAmI.path, given);
+  const { method, path } = ROUTE_BY_ID.backUp;
+  const onHeaders = (headers: IncomingHttpHeaders): void => warnOfOmissions(headers, shell);
+  const url = `${path}?${[`scope=${scope}`, ...options].join('&')}`;
+  return explainingAborts(await streamFromNode(url, shell, { method, onHeaders }));
 }

@@ -4,11 +4,15 @@ import { systemClock } from '../../base/clock.js';
 import { higherVersion } from '../../base/databases.js';
 import { systemRandom } from '../../base/random.js';
 import { versionTimeMs } from '../../base/versionTime.js';
+import {
+  checkFormats,
+  inspectStateFiles,
+  type StateFileReport,
+} from '../../cluster/upgrade/directoryCheck.js';
 import { readKeyFile } from '../../config/keys.js';
 import { type Device, encryptedDevice, systemDevice } from '../../persistence/disk/device.js';
 import { DataKeys } from '../../persistence/disk/encryption.js';
 import { lockFolder } from '../../persistence/disk/lock.js';
-import { readSupportedVersion } from '../../persistence/disk/versionFile.js';
 import type { FileReport } from '../../persistence/format/verify.js';
 import {
   describeCondition,
@@ -28,7 +32,7 @@ import { formatTable } from '../table.js';
 const EXAMPLES = `
 Examples:
   orlop log inspect /var/lib/orlop            files, records and times; no keys
-  orlop log verify /var/lib/orlop && echo ok  checks all blocks; exits with 1 on damage
+  orlop log verify /var/lib/orlop && echo ok  checks all files; exits with 1 on damage
   orlop log salvage /var/lib/orlop            repairs a damaged log; stop the node first
 
 inspect and verify are read-only and safe while the node is running. salvage keeps each damaged file
@@ -94,36 +98,51 @@ function toJson(file: FileReport): object {
   };
 }
 
-function show(report: FolderReport, shell: Shell<LogFlags>): void {
+const formatState = ({ name, problem = 'intact' }: StateFileReport): string =>
+  `${name}: ${problem}`;
+const isDamaged = ({ problem }: StateFileReport): boolean => problem !== undefined;
+
+function show(
+  report: FolderReport,
+  state: readonly StateFileReport[],
+  shell: Shell<LogFlags>,
+): void {
   const { folder, node, manifestProblem, files, orphans } = report;
   const summary = { directory: folder, node, manifest_problem: manifestProblem, orphans };
   if (shell.flags.json) {
-    print(shell, jsonText({ ...summary, files: files.map(toJson) }));
+    print(shell, jsonText({ ...summary, files: files.map(toJson), state_files: state }));
     return;
   }
   print(shell, `data log of node ${node} in ${folder}`);
   if (manifestProblem !== undefined) print(shell, `MANIFEST is damaged: ${manifestProblem}`);
   print(shell, formatTable([[...HEADINGS, 'STATE'], ...files.map(toRow)]));
+  for (const file of state) print(shell, formatState(file));
   for (const name of orphans) print(shell, `${name} is not in the manifest and is ignored`);
 }
 
-function inspect(folder: string, shell: Shell<LogFlags>): void {
-  show(inspectFolder(openDevice(shell.flags), folder), shell);
+/** Returns whether a node would start on the directory. */
+function inspect(device: Device, folder: string, shell: Shell<LogFlags>): boolean {
+  const report = inspectFolder(device, folder);
+  const state = inspectStateFiles(device, folder);
+  show(report, state, shell);
+  const hasDamagedLog = report.files.some(({ condition }) => condition === 'damaged');
+  return !hasDamagedLog && report.manifestProblem === undefined && !state.some(isDamaged);
 }
 
-function verify(folder: string, shell: Shell<LogFlags>): void {
-  const report = inspectFolder(openDevice(shell.flags), folder);
-  show(report, shell);
-  const damaged = report.files.filter(({ condition }) => condition === 'damaged');
-  if (damaged.length > 0 || report.manifestProblem !== undefined) shell.setExitCode(EXIT.negative);
+function verify(device: Device, folder: string, shell: Shell<LogFlags>): void {
+  if (!inspect(device, folder, shell)) shell.setExitCode(EXIT.negative);
 }
 
-function salvage(folder: string, shell: Shell<LogFlags>): void {
+function salvage(device: Device, folder: string, shell: Shell<LogFlags>): void {
   const lock = lockFolder(folder);
   try {
-    const deps = { device: openDevice(shell.flags), clock: systemClock, random: systemRandom };
-    const report = salvageFolder(deps, folder);
-    printResult(shell, salvageReportToJson(report), formatSalvageReport(report).join('\n'));
+    const report = salvageFolder({ device, clock: systemClock, random: systemRandom }, folder);
+    // Only the log can be salvaged. The message about another file says what to do with it.
+    const left = inspectStateFiles(device, folder).filter(isDamaged);
+    const lines = [...formatSalvageReport(report), ...left.map(formatState)];
+    const json = { ...salvageReportToJson(report), state_files: left };
+    printResult(shell, json, lines.join('\n') || 'no damage found');
+    if (left.length > 0) shell.setExitCode(EXIT.negative);
   } finally {
     lock.release();
   }
@@ -146,7 +165,7 @@ function salvageReportToJson({ manifestProblem, files }: SalvageReport): object 
 function formatSalvageReport({ manifestProblem, files }: SalvageReport): string[] {
   const lines = files.map(formatSalvagedFile);
   if (manifestProblem !== undefined) lines.unshift(`MANIFEST rebuilt: ${manifestProblem}`);
-  if (lines.length === 0) return ['no damage found'];
+  if (lines.length === 0) return [];
   return [...lines, 'keys written in the lost part may revert to older values'];
 }
 
@@ -160,18 +179,19 @@ function formatSalvagedFile(file: SalvagedFile): string {
 
 export function define(command: CliCommand): void {
   command.description('Inspects and repairs a data log.').addHelpText('after', EXAMPLES);
-  const subcommand = (name: string, run: typeof inspect, description: string): CliCommand =>
+  const subcommand = (name: string, run: typeof verify, description: string): CliCommand =>
     command
       .command(`${name} <directory>`)
       .description(description)
       .option('--json', 'print JSON')
       .option('--data-key-file <file>', 'key file of an encrypted data log')
       .handle((shell: Shell<LogFlags>, folder: string) => {
-        // The formats of another cluster version would look like damage.
-        readSupportedVersion(systemDevice, folder);
-        run(folder, shell);
+        const device = openDevice(shell.flags);
+        // The formats of a later release would look like damage.
+        checkFormats(device, folder);
+        run(device, folder, shell);
       });
   subcommand('inspect', inspect, 'Lists the files of a data log and summarizes their contents.');
-  subcommand('verify', verify, 'Verifies every block of a data log.');
+  subcommand('verify', verify, 'Verifies every file that a node reads when it starts.');
   subcommand('salvage', salvage, 'Replaces damaged files with the records that can still be read.');
 }

@@ -135,7 +135,8 @@ function watchLiveness(gossip: Gossip, view: ClusterView): void {
 }
 
 /** Runs `read`, turning a corrupt hard state into an `InputError`. */
-function withStateErrors<T>(read: () => T): T {
+/** Turns the errors of a corrupt state file into an `InputError`. */
+export function withStateErrors<T>(read: () => T): T {
   try {
     return read();
   } catch (error) {
@@ -153,7 +154,7 @@ export function savedNodeName(config: Config): string | undefined {
 }
 
 /** Writes nothing. Returns undefined instead of throwing; the controller's start reports that. */
-function peekHardState({ dataDir, dataKeys = [] }: Config): HardState | undefined {
+export function peekHardState({ dataDir, dataKeys = [] }: Config): HardState | undefined {
   if (dataDir === undefined) return undefined;
   try {
     return decodeHardState(readStateFile(encryptedDevice(new DataKeys(dataKeys)), dataDir));

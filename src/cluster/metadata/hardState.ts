@@ -16,6 +16,7 @@
  */
 import * as field from '../../base/fieldCodec.js';
 import { FieldReader, FieldWriter, FormatError } from '../../base/fields.js';
+import { UnsupportedFormatError } from '../../base/unsupportedFormat.js';
 import { NO_DIGEST, type Topology } from '../../topology/topology.js';
 import {
   decodeTopology,
@@ -122,11 +123,11 @@ export function encodeHardState(hardState: HardState): Uint8Array<ArrayBuffer> {
   return writer.toBytes();
 }
 
-/** Throws `FormatError` for malformed input. */
+/** Throws `FormatError` for malformed input, and `UnsupportedFormatError`. */
 export function decodeHardState(bytes: Uint8Array): HardState {
   const reader = new FieldReader(bytes);
   const format = reader.u16();
-  if (format !== FORMAT) throw new FormatError(`unsupported format ${format}, expected ${FORMAT}`);
+  if (format !== FORMAT) throw new UnsupportedFormatError('the cluster state', `format ${format}`);
   const flags = reader.u8();
   if ((flags & ~ALL_FLAGS) !== 0 || reader.u8() !== 0) throw new FormatError('unknown flags');
   const instanceId = reader.hex64();

@@ -131,6 +131,17 @@ export function readRaftFile(
   );
 }
 
+/** Encodes a complete file. */
+export function encodeRaftFile(
+  replicas: ReadonlyMap<number, SavedReplica>,
+  keys: DataKeys,
+  random: Runtime['random'],
+): Uint8Array {
+  const blocks = new BlockWriter(MAGIC, keys, random);
+  const states = [...replicas].map(([shard, it]) => blocks.next([encodeState(shard, it)]));
+  return Buffer.concat([blocks.header, ...states, blocks.next([])]);
+}
+
 export interface FileStorageDeps extends Pick<Runtime, 'timers' | 'random'> {
   readonly file: AppendFile;
   readonly keys: DataKeys;

@@ -11,11 +11,12 @@ import {
   FLAG_LAST,
   verifyBlock,
 } from '../format/block.js';
+import { FIRST_FOOTER_BYTES, looksPrefixed, recordWithPrefix } from '../format/earlierLayouts.js';
 import {
+  checkFileFormat,
   decodeFileHeader,
   FILE_HEADER_BYTES,
   type FileHeader,
-  hasLaterFormat,
   seedOf,
 } from '../format/fileHeader.js';
 import { Footer } from '../format/footer.js';
@@ -48,6 +49,10 @@ export type OnPut = (cursor: RecordCursor, bytes: Uint8Array) => void;
 export class BackupReader {
   /** Number of records in oversized blocks, which are skipped without verification. */
   skipped = 0;
+  /** Set it before the first chunk if the backup `endsWithFirstFooter`, to convert its keys. */
+  hasFirstLayout = false;
+  /** The keys that were passed on as keys of a database, or as escaped ones. */
+  #prefixedKeys = 0;
   readonly #maxBlockBytes: number;
   readonly #onPut: OnPut;
   readonly #keys: DataKeys | 'verify-only';
@@ -144,8 +149,7 @@ export class BackupReader {
     const headerBytes = this.#bytes.subarray(0, FILE_HEADER_BYTES);
     if (headerBytes[0] === GZIP_FIRST_BYTE)
       throw new InputError('the backup is compressed; decompress it first');
-    if (hasLaterFormat(headerBytes))
-      throw new InputError('the backup has the format of a later release; upgrade to restore it');
+    checkFileFormat(headerBytes, 'the backup');
     const header = decodeFileHeader(headerBytes);
     if (typeof header === 'string') this.#fail(0, header);
     else if (header.purpose !== 'backup') this.#fail(0, 'this is a log file, not a backup');
@@ -190,19 +194,39 @@ export class BackupReader {
     else if (cipher.decrypt(bytes, at, from, to, number)) cursor.reset(bytes, from, to - TAG_BYTES);
     else this.#fail(at, 'block authentication failed');
     while (cursor.next()) {
-      if (cursor.kind === 'footer') this.#checkFooter(at, Footer.decode(cursor.value()));
+      if (cursor.kind === 'footer') this.#checkFooter(at, cursor.value());
       else if (!KINDS.includes(cursor.kind)) this.#fail(at, `unexpected ${cursor.kind} record`);
       else {
         this.#totals.add(cursor);
-        this.#onPut(cursor, bytes);
+        this.#emit(cursor, bytes);
       }
     }
     if (cursor.problem !== undefined) this.#fail(at, cursor.problem);
   }
 
-  #checkFooter(at: number, footer: Footer | undefined): void {
-    if (footer?.writes === this.#totals.writes + this.skipped) return;
-    this.#fail(at, 'the item count does not match the footer');
+  #emit(cursor: RecordCursor, bytes: Uint8Array): void {
+    const isPrefixed = looksPrefixed(cursor, bytes);
+    if (!isPrefixed || !this.hasFirstLayout) {
+      this.#prefixedKeys += Number(isPrefixed);
+      this.#onPut(cursor, bytes);
+      return;
+    }
+    const record = recordWithPrefix(cursor, bytes);
+    if (record === undefined) return;
+    const converted = new RecordCursor();
+    converted.reset(record, 0, record.length);
+    converted.next();
+    this.#onPut(converted, record);
+  }
+
+  #checkFooter(at: number, bytes: Uint8Array): void {
+    if (Footer.decode(bytes)?.writes !== this.#totals.writes + this.skipped)
+      this.#fail(at, 'the item count does not match the footer');
+    if (bytes.length !== FIRST_FOOTER_BYTES || this.#prefixedKeys === 0) return;
+    throw new InputError(
+      `the backup is from a release without databases, and ${this.#prefixedKeys} of its binary ` +
+        'keys were taken for keys of one. Give "orlop restore" the uncompressed file, not a stream',
+    );
   }
 
   #fail(at: number, reason: string): never {

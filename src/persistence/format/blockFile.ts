@@ -11,11 +11,13 @@
  */
 
 import type { Random } from '../../base/random.js';
+import { UnsupportedFormatError } from '../../base/unsupportedFormat.js';
 import { viewOf } from '../../protocol/bytes.js';
 import { type DataKeys, type FileCipher, KEY_ID_BYTES, TAG_BYTES } from '../disk/encryption.js';
 import { checksum } from './checksum.js';
 import { SALT_BYTES } from './fileHeader.js';
 
+/** The version of the blocks and of their payloads. The header's own layout never changes. */
 const FORMAT = 2;
 const SALT_AT = 8;
 const KEY_ID_AT = SALT_AT + SALT_BYTES;
@@ -113,18 +115,36 @@ export function hasBlockAfter(file: Uint8Array, offset: number): boolean {
   return false;
 }
 
+function hasIntactHeader(file: Uint8Array): boolean {
+  if (file.length < BLOCK_FILE_HEADER_BYTES) return false;
+  return viewOf(file).getUint32(CHECKSUM_AT, true) === checksum(file.subarray(0, CHECKSUM_AT), 0);
+}
+
+/** Throws `UnsupportedFormatError` if the file begins with an intact header of another format. */
+export function checkBlockFileFormat(file: Uint8Array, path: string): void {
+  const format = hasIntactHeader(file) ? viewOf(file).getUint32(4, true) : FORMAT;
+  if (format !== FORMAT) throw new UnsupportedFormatError(path, `format ${format}`);
+}
+
+/** Throws `InputError` if the file begins with an intact header whose key is unknown. */
+export function checkBlockFileKey(file: Uint8Array, keys: DataKeys, path: string): void {
+  if (hasIntactHeader(file)) cipherOfFile(file, keys, path);
+}
+
+function cipherOfFile(file: Uint8Array, keys: DataKeys, path: string): FileCipher | undefined {
+  const salt = file.subarray(SALT_AT, KEY_ID_AT);
+  return keys.cipherOf(file.subarray(KEY_ID_AT, CHECKSUM_AT), salt, path);
+}
+
 /** Returns 0 if the file header is invalid or has a different magic. */
 export function firstBlockOffset(magic: number, file: Uint8Array): number {
-  if (file.length < BLOCK_FILE_HEADER_BYTES) return 0;
-  const view = viewOf(file);
-  const matches = view.getUint32(0, true) === magic && view.getUint32(4, true) === FORMAT;
-  const sum = checksum(file.subarray(0, CHECKSUM_AT), 0);
-  return matches && view.getUint32(CHECKSUM_AT, true) === sum ? BLOCK_FILE_HEADER_BYTES : 0;
+  const matches = hasIntactHeader(file) && viewOf(file).getUint32(0, true) === magic;
+  return matches ? BLOCK_FILE_HEADER_BYTES : 0;
 }
 
 /**
  * Yields the payload and end offset of each block, stopping at the first invalid one. Yields
- * nothing if the header is invalid. Throws `InputError` if the file's key is unknown.
+ * nothing if the header is invalid. Throws `InputError` if its format or key is unknown.
  */
 export function* readBlocks(
   magic: number,
@@ -134,8 +154,8 @@ export function* readBlocks(
 ): Iterable<[contents: Uint8Array, end: number]> {
   let offset = firstBlockOffset(magic, file);
   if (offset === 0) return;
-  const salt = file.subarray(SALT_AT, KEY_ID_AT);
-  const cipher = keys.cipherOf(file.subarray(KEY_ID_AT, CHECKSUM_AT), salt, path);
+  checkBlockFileFormat(file, path);
+  const cipher = cipherOfFile(file, keys, path);
   for (let number = 0; ; number++) {
     const found = decodeBlock(file, cipher, number, offset);
     if (found === undefined) return;

@@ -7,12 +7,13 @@
  *   64 key id, 16 bytes, zero if the file is unencrypted
  *   80 created u64, Unix ms     88 zeros        124 crc32c u32 of the preceding bytes
  */
+import { UnsupportedFormatError } from '../../base/unsupportedFormat.js';
 import { viewOf } from '../../protocol/bytes.js';
 import { KEY_ID_BYTES } from '../disk/encryption.js';
 import { checksum } from './checksum.js';
 
 export const FILE_HEADER_BYTES = 128;
-/** The on-disk format version; the only one so far. */
+/** The version of the layouts in this folder. The header's own layout never changes. */
 export const FORMAT = 1;
 export const NODE_ID_BYTES = 16;
 /** The salt is an input to the key derivation for an encrypted file. */
@@ -80,9 +81,11 @@ export function keyFieldsOf(bytes: Uint8Array): { salt: Uint8Array; keyId: Uint8
   };
 }
 
-/** Whether the bytes are an intact header that only a later release can read. */
-export function hasLaterFormat(bytes: Uint8Array): boolean {
-  return storedSeed(bytes) === seedOf(bytes) && viewOf(bytes).getUint16(FORMAT_AT, true) > FORMAT;
+/** Throws `UnsupportedFormatError` if the bytes are an intact header of another format. */
+export function checkFileFormat(bytes: Uint8Array, subject: string): void {
+  if (bytes.length < FILE_HEADER_BYTES || storedSeed(bytes) !== seedOf(bytes)) return;
+  const format = viewOf(bytes).getUint16(FORMAT_AT, true);
+  if (format !== FORMAT) throw new UnsupportedFormatError(subject, `format ${format}`);
 }
 
 /** Returns the header, or the reason why it is invalid. */

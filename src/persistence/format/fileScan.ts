@@ -4,16 +4,24 @@
  * file (`broken`).
  */
 
-import { type Device, type DeviceFile, describeReadError, readFully } from '../disk/device.js';
+import {
+  closing,
+  type Device,
+  type DeviceFile,
+  describeReadError,
+  readFully,
+} from '../disk/device.js';
 import { type FileCipher, NO_KEYS, TAG_BYTES } from '../disk/encryption.js';
 import { logPath } from '../disk/fileNames.js';
 import {
+  ALIGN_BYTES,
   BLOCK_HEADER_BYTES,
   type BlockHeader,
   blockLength,
   FLAG_LAST,
   verifyBlock,
 } from './block.js';
+import { EARLIER_FOOTER_BYTES } from './earlierLayouts.js';
 import {
   decodeFileHeader,
   FILE_HEADER_BYTES,
@@ -244,22 +252,29 @@ export class FileScan {
   }
 }
 
-const FOOTER_BLOCK_BYTES = BLOCK_HEADER_BYTES + recordBytes(0, FOOTER_BYTES);
+/** The possible lengths of a file's last block without its tag, today's first. */
+const FOOTER_BLOCK_BYTES = [FOOTER_BYTES, ...EARLIER_FOOTER_BYTES].map(
+  (bytes) => BLOCK_HEADER_BYTES + recordBytes(0, bytes),
+);
+const FOOTER_CHUNK_BYTES = 2 * Math.max(...FOOTER_BLOCK_BYTES);
 
 /** Reads only the footer of a file. Returns undefined if the file has no valid footer. */
 export function readFooter(device: Device, folder: string, file: ManifestFile): Footer | undefined {
-  const scan = new FileScan(device, logPath(folder, file.number), file.end, 2 * FOOTER_BLOCK_BYTES);
-  try {
-    const offset = scan.fileBytes - FOOTER_BLOCK_BYTES - scan.tagBytes;
-    if (scan.header === undefined || offset < FILE_HEADER_BYTES || offset % 8 !== 0) {
-      return undefined;
+  const path = logPath(folder, file.number);
+  return closing(new FileScan(device, path, file.end, FOOTER_CHUNK_BYTES), (scan) => {
+    for (const bytes of scan.header === undefined ? [] : FOOTER_BLOCK_BYTES) {
+      const footer = footerAt(scan, scan.fileBytes - bytes - scan.tagBytes);
+      if (footer !== undefined) return footer;
     }
-    const block = scan.blockAt(offset);
-    if (typeof block === 'string' || (block.flags & FLAG_LAST) === 0) return undefined;
-    const cursor = new RecordCursor();
-    cursor.reset(scan.bytes, scan.recordsAt, scan.recordsEnd);
-    return cursor.next() && cursor.kind === 'footer' ? Footer.decode(cursor.value()) : undefined;
-  } finally {
-    scan.close();
-  }
+    return undefined;
+  });
+}
+
+function footerAt(scan: FileScan, offset: number): Footer | undefined {
+  if (offset < FILE_HEADER_BYTES || offset % ALIGN_BYTES !== 0) return undefined;
+  const block = scan.blockAt(offset);
+  if (typeof block === 'string' || (block.flags & FLAG_LAST) === 0) return undefined;
+  const cursor = new RecordCursor();
+  cursor.reset(scan.bytes, scan.recordsAt, scan.recordsEnd);
+  return cursor.next() && cursor.kind === 'footer' ? Footer.decode(cursor.value()) : undefined;
 }

@@ -19,6 +19,7 @@ import { CLEAR_TARGETS, higherVersion, NO_CLEARS } from '../../base/databases.js
 import { u64Of } from '../../protocol/bytes.js';
 import { isPart } from '../../protocol/parts.js';
 import { AGE_BUCKETS, AgeHistogram } from './ageHistogram.js';
+import { EARLIER_FOOTER_BYTES, upgradeFooter } from './earlierLayouts.js';
 import type { RecordCursor } from './record.js';
 
 const BUCKETS_AT = 56;
@@ -136,8 +137,10 @@ export class Footer {
     return bytes;
   }
 
-  /** Returns undefined if `bytes` has the wrong length. */
-  static decode(bytes: Uint8Array): Footer | undefined {
+  /** Returns undefined if no release has written a footer of that length. */
+  static decode(stored: Uint8Array): Footer | undefined {
+    const isEarlier = EARLIER_FOOTER_BYTES.includes(stored.length);
+    const bytes = isEarlier ? upgradeFooter(stored, FOOTER_BYTES) : stored;
     if (bytes.length !== FOOTER_BYTES) return undefined;
     const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
     const word = (at: number): number => view.getUint32(at, true);

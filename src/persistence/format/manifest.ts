@@ -21,6 +21,7 @@
 import { join } from 'node:path';
 import { codeOf } from '../../base/errors.js';
 import type { Random } from '../../base/random.js';
+import { UnsupportedFormatError } from '../../base/unsupportedFormat.js';
 import { replaceFile } from '../disk/atomicFile.js';
 import { type Device, readWholeFile } from '../disk/device.js';
 import { MANIFEST, parseFileNumber } from '../disk/fileNames.js';
@@ -86,14 +87,14 @@ function checksumHex(line: string): string {
   return checksum(Buffer.from(line)).toString(16).padStart(8, '0');
 }
 
-/** Returns the manifest, or the reason why it is invalid. */
-export function decodeManifest(text: string): Manifest | string {
+/** Returns the manifest, or the reason why it is invalid. Throws `UnsupportedFormatError`. */
+export function decodeManifest(text: string, path = MANIFEST): Manifest | string {
   const [, line, sum] = MANIFEST_PATTERN.exec(text) ?? [];
   if (line === undefined) return 'the manifest is truncated or malformed';
   if (checksumHex(line) !== sum) return 'the manifest checksum does not match';
   const fields = JSON.parse(line) as Record<string, unknown>;
   const { format, node, next, floor = '0', files, boot, loss } = fields;
-  if (format !== FORMAT) return `the log has format ${format}; this version reads ${FORMAT}`;
+  if (format !== FORMAT) throw new UnsupportedFormatError(path, `format ${format}`);
   if (typeof node !== 'string' || !NODE_ID_PATTERN.test(node))
     return 'the manifest has an invalid node id';
   if (!/^\d{1,20}$/.test(String(floor))) return 'the manifest has an invalid version floor';
@@ -128,7 +129,7 @@ function decodeFileEntry(value: unknown, next: number): ManifestFile | undefined
 /** Returns undefined if the folder has never held a log. Throws `LogDamageError`. */
 export function readManifest(device: Device, folder: string): Manifest | undefined {
   const text = readManifestText(device, folder);
-  const decoded = text === undefined ? undefined : decodeManifest(text);
+  const decoded = text === undefined ? undefined : decodeManifest(text, join(folder, MANIFEST));
   if (typeof decoded === 'object') return decoded;
   const isEmpty = device.list(folder).every((name) => parseFileNumber(name) === undefined);
   if (decoded === undefined && isEmpty) return undefined;

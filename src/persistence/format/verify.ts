@@ -65,7 +65,11 @@ export function verifyFile(
       blocks++;
       if ((scan.block.flags & FLAG_CONTINUED) === 0) cutEnd = scan.next;
       synced = Math.max(synced, scan.block.synced);
-      while (cursor.next()) footer.add(cursor);
+      while (cursor.next()) {
+        footer.add(cursor);
+        if (cursor.kind === 'footer' && !Footer.decode(cursor.value()))
+          scan.abort('invalid footer');
+      }
     });
     const condition = classifyFile(scan, active, end !== undefined);
     if (condition === 'torn' && cutEnd < scan.next) {

@@ -11,6 +11,7 @@ import { TEMP_SUFFIX } from '../disk/atomicFile.js';
 import { closing, type Device, removeFiles } from '../disk/device.js';
 import { NO_KEYS } from '../disk/encryption.js';
 import { RESIDENT_SET } from '../disk/fileNames.js';
+import { upgradePolicy } from '../format/earlierLayouts.js';
 import { FileScan } from '../format/fileScan.js';
 import { LogFile, type NewFileHeader } from '../format/logFile.js';
 import { encodeRecord } from '../format/record.js';
@@ -107,12 +108,15 @@ export function readResidents(folder: string, device: Device): Residents | undef
   if (!device.list(folder).includes(RESIDENT_SET)) return undefined;
   return closing(new FileScan(device, join(folder, RESIDENT_SET)), (scan) => {
     let residents: Residents | undefined;
+    let footerBytes = 0;
     const count = Math.ceil((scan.fileBytes / SLOT_BYTES) * SLOTS_PER_KEY);
     // The keys that found no slot would count as evicted.
     if (count > MAX_SLOTS) throw new Error('it has too many keys');
     const slots = new SharedArrayBuffer(count * SLOT_BYTES);
     scanBlocks(scan, (cursor) => {
-      while (cursor.next() && cursor.kind === 'put') {
+      while (cursor.next()) {
+        if (cursor.kind === 'footer') footerBytes = cursor.valueLength;
+        if (cursor.kind !== 'put') return;
         const { buffer } = cursor.value().slice();
         if (residents !== undefined) new ResidentSet(residents).add(new Int32Array(buffer));
         const highestVersion = cursor.version();
@@ -120,6 +124,7 @@ export function readResidents(folder: string, device: Device): Residents | undef
       }
     });
     if (scan.ended !== 'last') throw new Error(scan.problem || 'the footer is missing');
-    return residents;
+    if (residents?.policy === undefined) return residents;
+    return { ...residents, policy: upgradePolicy(residents.policy, footerBytes) };
   });
 }

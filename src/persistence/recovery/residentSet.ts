@@ -32,7 +32,7 @@ export interface Residents {
   readonly slots: SharedArrayBuffer;
   readonly highestVersion: bigint;
   /** The core's words: the policy that the ranks are from, and the length of LRU's ticks. */
-  readonly policy: number;
+  readonly policy: number | undefined;
   readonly recencyQuantum: number;
   readonly databases: readonly DatabaseStats[];
 }

@@ -63,5 +63,5 @@ test('a backup in a later format is not reported as damaged', () => {
   const checksumAt = FILE_HEADER_BYTES - 4;
   bytes.writeUInt16LE(99, 8);
   bytes.writeUInt32LE(checksum(bytes.subarray(0, checksumAt)), checksumAt);
-  expect(() => new BackupReader(1024, () => {}).push(bytes)).toThrow('format of a later release');
+  expect(() => new BackupReader(1024, () => {}).push(bytes)).toThrow('from a later release');
 });

@@ -7,8 +7,8 @@
  * for seconds. New entries go to both files meanwhile.
  *
  * Each flush appends blocks (`blockFile.ts`) of entries (`hintEntry.ts`). Reading stops at the
- * first corrupt block; the rest is discarded and counted. A file in another format is discarded
- * entirely. After an I/O error nothing more is written until the next start.
+ * first corrupt block; the rest is discarded and counted. After an I/O error nothing more is
+ * written until the next start.
  */
 import { join } from 'node:path';
 import type { Clock } from '../../../base/clock.js';
