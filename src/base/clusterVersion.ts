@@ -17,7 +17,7 @@ export const FIRST_CLUSTER_VERSION = 1;
 export const MAX_CLUSTER_VERSION = 0xffff;
 
 /** The cluster versions that this release can run. */
-export const SUPPORTED_VERSIONS: VersionRange = { lowest: 1, highest: 2 };
+export const SUPPORTED_VERSIONS: VersionRange = { lowest: 1, highest: 3 };
 
 /** The cluster version that turns each format or command on. */
 export const FEATURES = {
