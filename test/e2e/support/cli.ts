@@ -12,6 +12,8 @@ export interface CliResult {
 }
 
 export interface CliOptions {
+  /** The `orlop` command of another build. */
+  readonly main?: string;
   readonly variables?: Readonly<Record<string, string>>;
   readonly stdin?: string | Uint8Array;
   readonly cwd?: string;
@@ -26,7 +28,7 @@ export interface CliOptions {
 /** Runs `orlop` with the given arguments and waits for it to exit. */
 export function orlop(args: readonly string[], options: CliOptions = {}): Promise<CliResult> {
   const env = { ...plainEnvironment(), ...options.variables };
-  const main = packageFile('dist', 'src', 'main.js');
+  const { main = packageFile('dist', 'src', 'main.js') } = options;
   const child = spawn(process.execPath, [main, ...args], { env, cwd: options.cwd });
   options.onStart?.(child);
   const out: Buffer[] = [];

@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import { Command } from 'commander';
 import { positiveInteger, positiveNumber } from '../../../bench/lib/commandLine.js';
 import { MIB } from '../../../src/base/sizes.js';
-import { buildEarlierCommit } from '../../e2e/support/earlierBuild.js';
+import { buildRelease } from '../../e2e/support/releaseBuild.js';
 import { recordViolations, takeViolations } from '../../support/violations.js';
 import { networkProblem } from '../cluster/network.js';
 import { parseSeed } from '../suite.js';
@@ -54,7 +54,7 @@ process.on('uncaughtException', (error) => report.violation('exception', `${erro
 print(`seed ${seed}; logs and histories are in ${report.folder}`);
 const size = light
   ? { tickMs: LIGHT_TICK_MS }
-  : { tickMs: FULL_TICK_MS, earlierMain: await buildEarlierCommit() };
+  : { tickMs: FULL_TICK_MS, earlierMain: await buildRelease() };
 const memoryLimitBytes = flags.memoryLimit && flags.memoryLimit * MIB;
 recordViolations();
 await runSoak(report, { seed, minutes, full, bail, memoryLimitBytes, ...size });

@@ -74,7 +74,7 @@ export function formatDump(name: string, bytes: Uint8Array): string {
   return text;
 }
 
-function parseDumps(text: string): Map<string, Uint8Array> {
+export function parseDumps(text: string): Map<string, Uint8Array> {
   const dumps = [...text.matchAll(/^(\S.*)\n((?: .*\n)*)/gm)];
   return new Map(
     dumps.map(([, name = '', lines = '']) => [name, unhex(lines.replace(/\|.*/g, ''))]),

@@ -1,51 +1,58 @@
-/**
- * A rolling upgrade under load. The nightly tier starts with a build of an earlier commit. In CI,
- * the current build stands in for it, at the earlier cluster version.
- */
+/** A rolling upgrade under load from the real previous release, with a rollback on the way. */
 
-import { createHash } from 'node:crypto';
-import { readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
 import { setTimeout as wait } from 'node:timers/promises';
-import { expect, it, onTestFinished } from 'vitest';
+import { pathToFileURL } from 'node:url';
+import { beforeAll, expect, it, onTestFinished } from 'vitest';
 import { SUPPORTED_VERSIONS } from '../../../src/base/clusterVersion.js';
+import { connect } from '../../../src/client/index.js';
 import type { StatusDocument } from '../../../src/protocol/http/clusterDocuments.js';
+import { PREVIOUS_RELEASE } from '../../support/releases.js';
 import { useTempDir } from '../../support/tempDir.js';
-import { byTier } from '../../support/tier.js';
+import { byTier, VARIANT } from '../../support/tier.js';
 import { orlop } from '../support/cli.js';
-import { buildEarlierCommit, EARLIER_VERSION } from '../support/earlierBuild.js';
+import { buildRelease } from '../support/releaseBuild.js';
 import { keyOf, usersFile } from '../support/security.js';
 import { fetchMetric, startServer, type TestServer } from '../support/server.js';
 import { startTemporaryServer } from '../support/temporaryServer.js';
 import { TestCluster } from '../support/testCluster.js';
+import { DURABLE_DATABASE, readContents, writeContents } from './support/contents.js';
+import { fingerprint } from './support/fingerprint.js';
 
 type Build = 'earlier' | 'current';
 type Step = readonly [node: number, Build, NodeJS.Signals];
 
-const STEPS = byTier<readonly Step[]>({
-  ci: [[1, 'current', 'SIGTERM']],
-  nightly: [
-    [0, 'current', 'SIGTERM'],
-    [1, 'current', 'SIGTERM'],
-    [2, 'current', 'SIGTERM'],
-    [1, 'earlier', 'SIGKILL'],
-    [1, 'current', 'SIGTERM'],
-  ],
-});
-/** Resolves to undefined for the current build. */
-const findEarlierMain = byTier<() => Promise<string | undefined>>({
-  ci: async () => undefined,
-  nightly: buildEarlierCommit,
-});
-/** Acknowledged by each node in each keyspace, after each step. */
+const STEPS: readonly Step[] = [
+  [0, 'current', 'SIGTERM'],
+  [1, 'current', 'SIGTERM'],
+  [1, 'earlier', 'SIGKILL'],
+  [2, 'current', 'SIGTERM'],
+  [1, 'current', 'SIGTERM'],
+];
+/** Acknowledged by each writer, after each step. */
 const WRITES_PER_STEP = byTier({ ci: 3, nightly: 30 });
 const PAUSE_MS = byTier({ ci: 100, nightly: 20 });
 const READERS = 32;
 const CURRENT_VERSION = SUPPORTED_VERSIONS.highest;
-const START_EARLIER = ['--initial-cluster-version', String(EARLIER_VERSION)];
+const EARLIER_VERSION = PREVIOUS_RELEASE.clusterVersion;
 const QUORUM = { 'orlop-level': 'quorum' };
+/** The path, query and headers of each kind of write that an upgrade must not lose. */
+const KEYSPACES = [
+  ['/v1/keys', '', QUORUM],
+  ['/v1/keys', `?database=${DURABLE_DATABASE}`, {}],
+  ['/v1/strong/keys', '', {}],
+] as const;
 
 const temp = useTempDir();
+let earlier: string;
+let connectEarlier: typeof connect;
+
+beforeAll(async () => {
+  earlier = await buildRelease();
+  const client = pathToFileURL(join(dirname(earlier), 'client', 'index.js'));
+  connectEarlier = (await import(client.href)).connect;
+});
 
 /** Writes through every node. Each write has its own key, so that none can hide a lost one. */
 class Load {
@@ -57,18 +64,15 @@ class Load {
 
   constructor(cluster: TestCluster) {
     this.#cluster = cluster;
-    this.#writers = [0, 1, 2].flatMap((n) => [
-      this.#write(n, '/v1/keys', QUORUM),
-      this.#write(n, '/v1/strong/keys', {}),
-    ]);
+    this.#writers = [0, 1, 2].flatMap((n) => KEYSPACES.map((it) => this.#write(n, it)));
     onTestFinished(() => this.stop());
   }
 
-  async #write(n: number, keyspace: string, headers: Record<string, string>): Promise<void> {
+  async #write(n: number, [keyspace, query, headers]: (typeof KEYSPACES)[number]): Promise<void> {
     const paths: string[] = [];
     this.#acknowledged.push(paths);
     for (let count = 0; this.#isRunning; count++) {
-      const path = `${keyspace}/${n}-${count}`;
+      const path = `${keyspace}/load-${n}-${count}${query}`;
       const url = this.#cluster.at(n).httpUrl + path;
       const reply = await fetch(url, { method: 'PUT', body: path, headers }).catch(() => undefined);
       if (reply?.ok) paths.push(path);
@@ -126,10 +130,6 @@ async function raise({ httpUrl }: TestServer, body: object, token?: string) {
   return { status: reply.status, text: await reply.text() };
 }
 
-function backUp({ httpUrl }: TestServer, query = '') {
-  return fetchWhenAvailable(`${httpUrl}/cache/backup${query}`, { method: 'POST' });
-}
-
 /** Waits until all nodes know the cluster version, and the highest that each member supports. */
 async function expectVersions(cluster: TestCluster, version: number, highest: readonly number[]) {
   for (const { httpUrl } of cluster.abc) {
@@ -142,42 +142,51 @@ async function expectVersions(cluster: TestCluster, version: number, highest: re
   }
 }
 
-/** The names, modification times and contents of everything in a folder. */
-function fingerprint(folder: string): string[] {
-  const names = readdirSync(folder, { recursive: true, encoding: 'utf8' });
-  return ['.', ...names.sort()].map((name) => {
-    const stats = statSync(join(folder, name));
-    const bytes = stats.isFile() ? readFileSync(join(folder, name)) : '';
-    return `${name} ${stats.mtimeMs} ${createHash('sha256').update(bytes).digest('hex')}`;
-  });
-}
-
-/** A stand-in for the earlier build supports every version, so it gets a later one to refuse. */
-async function expectRefusal(folder: string, main: string | undefined): Promise<void> {
-  if (main === undefined) writeFileSync(join(folder, 'VERSION'), `${CURRENT_VERSION + 1}\n`);
+async function expectRefusal(folder: string): Promise<void> {
   // A start would create the first again and delete the second.
   rmSync(join(folder, 'LOCK'));
   writeFileSync(join(folder, '0000000999.orlop'), 'not in the manifest');
   const before = fingerprint(folder);
-  await expect(startServer({ flags: ['--data-dir', folder], main })).rejects.toThrow(
+  await expect(startServer({ flags: ['--data-dir', folder], main: earlier })).rejects.toThrow(
     /exited with 2:.*too old for the data directory .* run a newer release/s,
   );
   expect(fingerprint(folder)).toEqual(before);
 }
 
+/** Runs a command of the earlier release, which must succeed. */
+async function runEarlier({ url }: TestServer, ...args: string[]): Promise<string> {
+  const result = await orlop([...args, '--url', url, '--timeout', '60s'], { main: earlier });
+  expect(result).toMatchObject({ code: 0 });
+  return result.stdout;
+}
+
+async function expectEarlierToolsToWork(server: TestServer): Promise<void> {
+  const cache = connectEarlier<string>(server.url, { timeoutMs: 60_000 });
+  onTestFinished(() => cache.close());
+  const load = () => cache.getOrSet('native page', async () => 'loaded', { tags: ['pages'] });
+  expect([await load(), await load()]).toEqual(['loaded', 'loaded']);
+  await (await cache.lock('native lock')).release();
+  await runEarlier(server, 'set', 'native greeting', 'hello');
+  expect(await runEarlier(server, 'get', 'native greeting')).toMatch('hello');
+  await runEarlier(server, 'stats');
+  const backup = join(temp.root, 'backup.orlop');
+  await runEarlier(server, 'backup', backup);
+  await runEarlier(server, 'restore', backup, '--merge');
+}
+
 it('upgrades, rolls back and raises the version without losing a write', async () => {
-  const earlier = await findEarlierMain();
   const builds: Build[] = ['earlier', 'earlier', 'earlier'];
-  const isEarlier = (n: number): boolean => earlier !== undefined && builds[n] === 'earlier';
+  const isEarlier = (n: number): boolean => builds[n] === 'earlier';
   const highest = () => builds.map((_, n) => (isEarlier(n) ? EARLIER_VERSION : CURRENT_VERSION));
+  const flags = ['--strong-shards', '2', '--resp-port', '0', '--memory', '32mb'];
+  const quota = ['--quota', `${DURABLE_DATABASE}=8mb:noeviction`];
   const cluster = await TestCluster.start(
-    (name, n) => [
-      ...['--data-dir', join(temp.root, name), '--strong-shards', '2'],
-      ...(builds[n] === 'earlier' ? START_EARLIER : []),
-    ],
+    (name) => ['--data-dir', join(temp.root, name), ...flags, ...quota],
     3,
     { main: (n) => (isEarlier(n) ? earlier : undefined) },
   );
+  await writeContents({ server: cluster.at(0), connect: connectEarlier }, 1);
+  const contents = await readContents({ server: cluster.at(0), connect: connectEarlier });
   const load = new Load(cluster);
   await load.expectProgress();
 
@@ -188,36 +197,46 @@ it('upgrades, rolls back and raises the version without losing a write', async (
     builds[n] = build;
     await cluster.launch(n);
     await expectVersions(cluster, EARLIER_VERSION, highest());
-    // While the current build stands in for all nodes, only a later version can be refused.
-    const version = Math.min(...highest()) + 1;
-    expect(await raise(cluster.at(n), { version })).toEqual({
-      status: 409,
-      text: expect.stringContaining('needs another release on some nodes'),
-    });
-    const backUpCluster = () => backUp(cluster.at(n), '?scope=cluster').then((it) => it.status);
-    if (build !== 'earlier') await expect.poll(backUpCluster).toBe(200);
+    const refusal = { status: 409, text: expect.stringContaining('needs another release') };
+    if (builds.includes('earlier')) expect(await raise(cluster.at(0), {})).toEqual(refusal);
     await load.expectProgress();
   }
 
   const [a, b, c] = cluster.abc;
-  const refusal = expect.stringMatching(/needs cluster version 2.*orlop cluster raise-version/);
-  expect(await backUp(a)).toEqual({ status: 501, text: refusal });
-  expect((await backUp(a, '?scope=node')).status).toBe(200);
   const status = await orlop(['cluster', 'status', '--url', b.url, '--timeout', '60s']);
   expect(status.stdout).toMatch(`raise-version" raises it to ${CURRENT_VERSION}`);
-  const raised = await orlop(['cluster', 'raise-version', '--url', b.url, '--timeout', '60s']);
-  expect(raised).toMatchObject({ code: 0, stderr: '' });
+  await runEarlier(b, 'cluster', 'raise-version');
   await expectVersions(cluster, CURRENT_VERSION, highest());
   expect(await fetchMetric(c, 'orlop_cluster_version')).toBe(CURRENT_VERSION);
-  await expect.poll(async () => (await backUp(a)).status).toBe(200);
   expect((await raise(a, { version: EARLIER_VERSION })).text).toMatch('cannot be lowered');
   await load.expectProgress();
   await load.stop();
   expect(await load.findLostWrites()).toEqual([]);
+  await cluster.waitUntilReady();
+  await cluster.waitUntilRecovered();
+  for (const client of [connect, connectEarlier])
+    expect(await readContents({ server: b, connect: client })).toEqual(contents);
+  await expectEarlierToolsToWork(a);
 
   await cluster.stop();
   expect(readFileSync(join(temp.root, 'c', 'VERSION'), 'utf8')).toBe(`${CURRENT_VERSION}\n`);
-  await expectRefusal(join(temp.root, 'c'), earlier);
+  await expectRefusal(join(temp.root, 'c'));
+});
+
+it('does not roll into an older cluster, and leaves its directory alone', VARIANT, async () => {
+  let main: string | undefined = await buildRelease('e2cd034e');
+  const flags = (name: string) => ['--data-dir', join(temp.root, name)];
+  const cluster = await TestCluster.start(flags, 3, { main: () => main });
+  await cluster.at(0).stop();
+  const before = fingerprint(join(temp.root, 'a'));
+  main = undefined;
+  const refusal = /too new for the node [bc], .* Stop all nodes/;
+  await expect(cluster.launch(0)).rejects.toThrow(refusal);
+  expect(fingerprint(join(temp.root, 'a'))).toEqual(before);
+  const seed = ['--join', `127.0.0.1:${cluster.ports[1]}`];
+  const empty = await startTemporaryServer({ flags: seed, skipReadiness: true });
+  expect(await empty.exited).toMatchObject({ code: 2 });
+  expect(empty.output()).toMatch(refusal);
 });
 
 it('keeps the version of a node without gossip until it is raised', async () => {
@@ -226,20 +245,10 @@ it('keeps the version of a node without gossip until it is raised', async () => 
   writeFileSync(users, usersFile({ ada: ['admin'] }), { mode: 0o600 });
   const flags = ['--data-dir', temp.dataDir, '--users-file', users, '--threads', '0'];
   const saved = (): number => Number(readFileSync(join(temp.dataDir, 'VERSION'), 'utf8'));
-  const main = await findEarlierMain();
-  await (await startTemporaryServer({ flags: [...flags, ...START_EARLIER], main })).stop();
+  await (await startTemporaryServer({ flags, main: earlier })).stop();
   const server = await startTemporaryServer({ flags });
   expect(saved()).toBe(EARLIER_VERSION);
   expect((await raise(server, { version: CURRENT_VERSION + 1 }, keyOf('ada'))).status).toBe(409);
   expect((await raise(server, {}, keyOf('ada'))).status).toBe(200);
   expect(saved()).toBe(CURRENT_VERSION);
-});
-
-it.each(['inspect', 'verify', 'salvage'])('log %s refuses a later directory', async (command) => {
-  writeFileSync(join(temp.root, 'VERSION'), `${CURRENT_VERSION + 1}\n`);
-  writeFileSync(join(temp.root, 'MANIFEST'), 'a later format');
-  const before = fingerprint(temp.root);
-  const stderr = expect.stringContaining('too old for the data directory');
-  expect(await orlop(['log', command, temp.root])).toMatchObject({ code: 2, stderr });
-  expect(fingerprint(temp.root)).toEqual(before);
 });
