@@ -43,6 +43,7 @@ import { ChangeRecorder } from '../services/watch/changeRecorder.js';
 import { BLOCK_BYTES, ChangeRing } from '../services/watch/changeRing.js';
 import { HitRatioEstimator } from '../store/curve/estimator.js';
 import type { StoreLane } from '../store/lane.js';
+import type { Store } from '../store/store.js';
 import { Sweeper } from '../store/sweeper.js';
 import { ClusterView } from '../topology/view.js';
 import { AdminService } from './adminService.js';
@@ -118,6 +119,8 @@ export interface StartOptions {
    * because an application that embeds a node handles its own exceptions.
    */
   readonly logCrashes?: boolean;
+  /** For `orlop/testing`, which resets the store. It is no part of the public API. */
+  readonly onStore?: (store: Store) => void;
 }
 
 /** Starts a node. Throws `InputError` for problems that the user must fix. */
@@ -141,7 +144,7 @@ export async function startNode(config: Config, options: StartOptions = {}): Pro
     tls = config.tls && new TlsReloader(config.tls, systemRuntime, log);
     // A name may have several addresses, and TCP and UDP must use the same one.
     const host = await resolveHost(bindHost(config));
-    return await loadAndListen({ ...config, host }, { logging, notifier, tls, security });
+    return await loadAndListen({ ...config, host }, { logging, notifier, tls, security }, options);
   } catch (error) {
     security?.stop();
     tls?.stop();
@@ -161,7 +164,11 @@ interface EarlyParts {
 
 type NodeParts = EarlyParts & ListenerChoice & DurableStore & { readonly workers: Worker[] };
 
-async function loadAndListen(config: Config, parts: EarlyParts): Promise<Node> {
+async function loadAndListen(
+  config: Config,
+  parts: EarlyParts,
+  options: StartOptions,
+): Promise<Node> {
   const { logging, notifier, tls } = parts;
   const choice = await chooseListener(config, logging.log);
   // The threads load their code while the data log is replayed, which shortens a restart.
@@ -172,6 +179,7 @@ async function loadAndListen(config: Config, parts: EarlyParts): Promise<Node> {
   let node: RunningNode | undefined;
   try {
     const durable = await openStore(config, choice.threads, logging.log, tls?.current);
+    options.onStore?.(durable.store);
     node = new RunningNode(config, { ...parts, ...choice, ...durable, workers });
     await node.start();
   } catch (error) {
