@@ -58,6 +58,8 @@ export const FLAG_IF_PRESENT: u32 = 1 << 9;
 export const FLAG_KEEP_TTL: u32 = 1 << 10;
 /** The same bit in a GET. */
 export const FLAG_WITH_EXPIRY: u32 = FLAG_KEEP_TTL;
+/** The same bit as the only flag in the GET of a token: see `tagKeys.ts`. */
+export const FLAG_WITH_AGE: u32 = FLAG_KEEP_TTL;
 export const FLAG_RETURN_OLD: u32 = 1 << 11;
 /** The same bit in a MERGE: the value is that of an edit record. */
 export const FLAG_EDIT_RECORD: u32 = FLAG_RETURN_OLD;
@@ -65,6 +67,8 @@ export const FLAG_WITH_META: u32 = 1 << 12;
 export const FLAG_TOMBSTONE: u32 = 1 << 13;
 /** The same bit in a GET: a client's read that is no access and is not counted. */
 export const FLAG_INSPECT: u32 = FLAG_TOMBSTONE;
+/** The same bit in a SCAN. */
+export const FLAG_WITH_LEASES: u32 = FLAG_TOMBSTONE;
 export const FLAG_NO_VALUE: u32 = 1 << 14;
 /** The same bit in a SCAN. */
 export const FLAG_WITH_RANK: u32 = FLAG_NO_VALUE;

@@ -8,6 +8,7 @@ import {
 import { ITEM_TOMBSTONE, itemFlags, itemKeyAt, itemKeyLength, markUnlinked } from "../memory/item";
 import { TOMBSTONE_GRACE_MS, isLease } from "../memory/itemStatus";
 import { isStub } from "../memory/stub";
+import { noteDelete } from "../memory/tagKeys";
 import { nowMs, raiseFloor, versionAfter, versionOfInsert } from "../memory/version";
 import { removeEntry } from "../table/entry";
 import { EVENTS_GENERIC, notifyWrite } from "../table/events";
@@ -61,6 +62,7 @@ export function remove(hash: u64): u32 {
  * writes a tombstone, even for an absent key, since a peer may still have it.
  */
 export function removeKey(hash: u64, keyAt: u32, keyLength: u32): u32 {
+  noteDelete(hash, keyAt, keyLength);
   removalVersion = isReplicating ? nextVersion(hash) : 0;
   if (removalVersion != 0) {
     const expiryMs = nowMs + TOMBSTONE_GRACE_MS;

@@ -4,15 +4,16 @@ import { databaseOf } from "../base/database";
 import { H_LOCAL_CLEAR_VERSION } from "../base/layout";
 import {
   FIELD_BYTES, FLAG_CURSOR, FLAG_FINGERPRINT, FLAG_INSPECT, FLAG_NO_VALUE, FLAG_OFFER, FLAG_PEEK,
-  FLAG_USAGE, FLAG_VERSION, FLAG_WITH_META, RESPONSE_CURSOR, RESPONSE_VERSION, STATUS_BEHIND,
-  STATUS_BUSY, STATUS_EXISTS, STATUS_NOT_FOUND, STATUS_OK, STATUS_VERSION_MISMATCH,
+  FLAG_USAGE, FLAG_VERSION, FLAG_WITH_AGE, FLAG_WITH_META, RESPONSE_CURSOR, RESPONSE_VERSION,
+  STATUS_BEHIND, STATUS_BUSY, STATUS_EXISTS, STATUS_NOT_FOUND, STATUS_OK, STATUS_VERSION_MISMATCH,
   STATUS_WRONG_TYPE, TYPE_MASK, TYPE_SIBLINGS, TYPE_TAGGED,
 } from "../base/wire";
 import { valueFingerprint } from "../memory/fingerprint";
 import { isRenewed, itemBaseVersion, itemType, itemVersion } from "../memory/item";
 import { isAlive, isCleared, isTombstone, replicatedVersion } from "../memory/itemStatus";
-import { sampleRead } from "../memory/keySample";
+import { sampleRead, turnHitIntoMiss } from "../memory/keySample";
 import { awaitsDisk, isStub } from "../memory/stub";
+import { intactMs, isTagKey } from "../memory/tagKeys";
 import { headBaseVersion, isTree } from "../memory/treeNode";
 import { clearVersionOf } from "../memory/version";
 import { isCommittingDraft } from "../table/entry";
@@ -22,9 +23,10 @@ import { onHit } from "../policy/policy";
 import { applyUsage } from "../policy/usage";
 import { draft, dropDraft, findDraft, hasDraftOfParts, hasLiveDraft } from "./draft";
 import { awaitValue, queueRead } from "./pendingReads";
-import { field, has, keyAt, keyLength, kind } from "./request";
+import { field, flags as requestFlags, has, keyAt, keyLength, kind } from "./request";
 import {
   DONE, finishWith, respond, respondMeta, respondRenewal, respondStatus, respondValue,
+  respondWithCursor,
 } from "./response";
 
 /**
@@ -48,12 +50,24 @@ export function get(hash: u64): u32 {
   // A value read from disk is new to the policy once it is promoted.
   if ((!isPeek || isForClient()) && !isStub(item)) onHit(hash, item);
   if (!isPeek) count(COUNTER_GET_OK);
-  if (!isPeek || isForClient()) sampleRead(hash, keyAt, keyLength, item);
+  if (!isPeek || isForClient()) sample(hash, item);
   if (has(FLAG_CURSOR) && dependsOnRecord(item)) return respondValue(STATUS_OK, item, true);
   if (has(FLAG_NO_VALUE)) return respondMeta(STATUS_OK, item);
+  if (!isStub(item) && asksForAge(type)) return respondWithCursor(item, intactMs(hash, item));
   if (!isStub(item)) return respondValue(STATUS_OK, item, has(FLAG_WITH_META));
   queueRead(item);
   return DONE;
+}
+
+/** A read of a tagged entry counts once, and as a miss if the client has found it invalid. */
+function sample(hash: u64, item: u32): void {
+  if (isTagKey(keyAt, keyLength)) return;
+  if (kind() != TYPE_TAGGED || !has(FLAG_NO_VALUE)) sampleRead(hash, keyAt, keyLength, item);
+  else if (item != 0) turnHitIntoMiss();
+}
+
+function asksForAge(type: u32): bool {
+  return requestFlags == FLAG_WITH_AGE && kind() == TYPE_TAGGED && type == 0;
 }
 
 /**
@@ -150,7 +164,7 @@ function isForClient(): bool {
 /** Responds with NOT_FOUND. `item` is the key's dead item or tombstone, or 0. */
 function miss(hash: u64, item: u32): u32 {
   if (!has(FLAG_INSPECT) && (!has(FLAG_PEEK) || isForClient())) {
-    sampleRead(hash, keyAt, keyLength, 0);
+    sample(hash, 0);
   }
   if (!has(FLAG_PEEK | FLAG_INSPECT)) count(COUNTER_GET_MISS);
   else if (has(FLAG_PEEK) && has(FLAG_WITH_META | FLAG_NO_VALUE)) return respondAbsent(hash, item);

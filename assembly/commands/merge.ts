@@ -26,6 +26,7 @@ import { digestOf, isLargeCollection, isPart } from "../memory/packed";
 import { fitsArena } from "../memory/pendingItem";
 import { digestOfValue } from "../memory/renewal";
 import { LOCATION_NONE, isStub, itemLocation, setLocation, stubLength } from "../memory/stub";
+import { noteDelete } from "../memory/tagKeys";
 import { isTree } from "../memory/treeNode";
 import { clearVersionOf, nowMs, recordIssued } from "../memory/version";
 import { isApplyingBatch } from "../table/consistentCut";
@@ -53,6 +54,7 @@ export function merge(hash: u64): u32 {
   if (fit != STATUS_OK) return finishWith(COUNTER_MERGE_ERROR, fit);
   const version = field(FLAG_VERSION);
   const tombstone: u32 = has(FLAG_TOMBSTONE) ? ITEM_TOMBSTONE : 0;
+  if (tombstone != 0) noteDelete(hash, keyAt, keyLength);
   let mayHaveBuild = isLargeCollection(kind(), valueLength);
   beginWrite();
   while (true) {

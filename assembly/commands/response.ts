@@ -209,6 +209,15 @@ export function respondRenewal(item: u32): u32 {
   return DONE;
 }
 
+/** Responds with the plain value of `item`, and `cursor` as the only field. */
+export function respondWithCursor(item: u32, cursor: u64): u32 {
+  const length = valueLength(item);
+  const at = respond(STATUS_OK, RESPONSE_HAS_VALUE | RESPONSE_CURSOR, itemKind(item), length);
+  store<u64>(at, cursor);
+  copyValue(at + FIELD_BYTES, item, length);
+  return DONE;
+}
+
 /** Responds with the version and TTL of `item`, without its value. */
 export function respondMeta(status: u32, item: u32): u32 {
   const flags = metaFlags(item);

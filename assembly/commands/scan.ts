@@ -17,6 +17,8 @@
  * With WITH_RANK instead, it omits stubs, and has the item's rank (`usage.ts`) in place of the
  * version, and the memory that loading it takes in place of the length.
  *
+ * With WITH_LEASES, it also lists the keys that have a lease, so that a client can void them.
+ *
  * With PEEK and a value, it is a walk (`walk.ts`), whose limit counts the items that it loads.
  */
 import { copyVectors, sameBytes } from "../base/bytes";
@@ -24,8 +26,9 @@ import { COUNTER_SCAN_ERROR, COUNTER_SCAN_OK, count } from "../base/counters";
 import { databaseOf } from "../base/database";
 import { BUCKET_BYTES, LINE_BYTES, segmentBytes, tableAt, tableBuckets } from "../base/layout";
 import {
-  FIELD_BYTES, FLAG_CURSOR, FLAG_LIMIT, FLAG_PEEK, FLAG_WITH_EXPIRY, FLAG_WITH_META, FLAG_WITH_RANK,
-  RESPONSE_CURSOR, SCAN_LIMIT_DEFAULT, SCAN_LIMIT_MAX, STATUS_BAD_REQUEST, STATUS_OK, TYPE_MASK,
+  FIELD_BYTES, FLAG_CURSOR, FLAG_LIMIT, FLAG_PEEK, FLAG_WITH_EXPIRY, FLAG_WITH_LEASES,
+  FLAG_WITH_META, FLAG_WITH_RANK, RESPONSE_CURSOR, SCAN_LIMIT_DEFAULT, SCAN_LIMIT_MAX,
+  STATUS_BAD_REQUEST, STATUS_OK, TYPE_MASK,
 } from "../base/wire";
 import { chargeBudget } from "../base/workBudget";
 import { hasOnlyExpiredFields } from "../memory/deadlines";
@@ -37,7 +40,7 @@ import {
   STATE_LIVE, itemBytes, itemDatabase, itemExpiryMs, itemKeyAt, itemKeyLength, itemKind, itemState,
 } from "../memory/item";
 import {
-  isAlive, isVisibleToPeers, itemFootprint, replicatedVersion, valueLength,
+  isAlive, isLease, isVisibleToPeers, itemFootprint, replicatedVersion, valueLength,
 } from "../memory/itemStatus";
 import { NODE_CHARGE_FACTOR } from "../memory/quota";
 import { isStub, stubLength } from "../memory/stub";
@@ -340,6 +343,7 @@ function isListed(entry: u64): bool {
   if (((types >> ((itemKind(item) & TYPE_MASK) >> 4)) & 1) == 0) return false;
   if (isOneDatabase && itemDatabase(item) != database) return false;
   if (lists(FLAG_PEEK) && !lists(FLAG_WITH_META)) return isVisibleToPeers(item);
+  if (lists(FLAG_WITH_LEASES) && isLease(item)) return true;
   return isAlive(item) && !hasOnlyExpiredFields(item);
 }
 

@@ -90,6 +90,12 @@ export function sampleRead(hash: u64, keyAt: u32, keyLength: u32, item: u32): vo
   else sampleMiss(hash, keyAt, keyLength, item);
 }
 
+/** A tagged entry was invalid. More memory would not have helped, so the sample keeps its hit. */
+export function turnHitIntoMiss(): void {
+  store<u32>(laneAt, load<u32>(laneAt, L_SAMPLE_HITS) - 1, L_SAMPLE_HITS);
+  store<u32>(laneAt, load<u32>(laneAt, L_SAMPLE_MISSES) + 1, L_SAMPLE_MISSES);
+}
+
 /** Notes a write from any source. `item` is the key's item afterwards, or 0 if it was deleted. */
 @inline
 export function sampleWrite(hash: u64, keyAt: u32, keyLength: u32, item: u32): void {

@@ -1,5 +1,8 @@
 /** Timer abstraction. Injected wherever code waits, so that tests and the simulator control it. */
 
+/** The maximum delay that `setTimeout` supports. */
+export const MAX_TIMER_MS = 2 ** 31 - 1;
+
 export interface Timer {
   /** Cancels the task; a no-op if it has already run or been cancelled. */
   cancel(): void;

@@ -1,5 +1,9 @@
 /** Exports shared by the Node.js and browser entry points. */
 
+export type { NamespaceStats } from '../loading/counters.js';
+export type { BatchLoadContext, BatchLoader, LoadedValues } from '../loading/loadBatch.js';
+export type { EntryControls, LoadContext, Loader } from '../loading/loadContext.js';
+export type { GetOrSetOptions } from '../loading/options.js';
 export type * from '../protocol/apiTypes.js';
 export type { ConsistencyLevel } from '../protocol/consistencyLevel.js';
 export * from '../protocol/errors.js';
@@ -14,6 +18,7 @@ export type {
   TransactionResult,
 } from '../protocol/transactionBuilder.js';
 export type { TypedValue, ValueEncoding } from '../protocol/typedValue.js';
+export type { GetOptions, TagOptions } from './caching/tags.js';
 export { Client, type CloseOptions } from './client.js';
 export type {
   CollectionOptions,
@@ -28,12 +33,13 @@ export type {
   SortedSets,
 } from './collections.js';
 export type { ClientEvent, EventListener } from './events.js';
-export type { GetOrSetOptions, Loader } from './getOrSetOptions.js';
+export type { KeyScanOptions } from './keyScan.js';
+export { Keyspace, Namespace, type NamespaceKey } from './keyspace.js';
 export type { Lock, LockOptions } from './lock.js';
+export { exportToOpenTelemetry, exportToPrometheus } from './metrics.js';
 export type { NearCacheStats } from './nearCache/nearCache.js';
 export type { NearCacheOptions } from './nearCache/options.js';
 export type {
-  CallOptions,
   ClientOptions,
   CompressOptions,
   Credentials,
@@ -46,6 +52,6 @@ export type { RateLimitOptions, RateLimitResult } from './rateLimit.js';
 export type { ReadYourWritesSession } from './readYourWrites.js';
 export type { CommandArgument, CommandOptions, CommandReply } from './redisCall.js';
 export type { StrongCallOptions, StrongClient, StrongSetOptions } from './strong.js';
-export type { GetOptions, TagOptions } from './tags.js';
 export type { TraceMessage } from './tracing.js';
+export type { NamespaceOptions } from './view.js';
 export type { WatchEvent, Watcher, WatchOptions } from './watch/watcher.js';

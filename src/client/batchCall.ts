@@ -5,7 +5,7 @@ import type { Key } from '../protocol/apiTypes.js';
 import { type OrlopError, withUnknownOutcome } from '../protocol/errors.js';
 import type { Request } from '../protocol/request.js';
 import type { ResponseReader } from '../protocol/responseReader.js';
-import type { Call, CallPolicy, RequestSink } from './call.js';
+import { type Call, type CallPolicy, countFailure, type RequestSink } from './call.js';
 
 /** The requests of a multi-key call, and the accumulator of its result. */
 export interface Batch<T> {
@@ -26,7 +26,7 @@ export interface Batch<T> {
 
 /**
  * Maximum number of requests that a batch writes before yielding to other calls, so that a huge
- * batch cannot starve a single get. Writes do not yield to later writes.
+ * batch cannot starve a single get. Writes yield only to reads of other keys.
  */
 export const BATCH_SLICE = 4096;
 
@@ -72,6 +72,10 @@ export class BatchCall<T> implements Call {
     return this.#batch?.readOnly ?? true;
   }
 
+  keys(): readonly Key[] {
+    return this.#batch?.keys ?? [];
+  }
+
   requests(): readonly Request[] {
     return this.#batch?.buildAll?.() ?? [];
   }
@@ -113,6 +117,7 @@ export class BatchCall<T> implements Call {
   #abort(error: unknown): void {
     this.done = true;
     this.#batch = undefined;
+    countFailure(this.policy, error);
     this.#reject(this.sent ? withUnknownOutcome(error) : error);
   }
 

@@ -1,22 +1,26 @@
 /** The batches behind `getMany`, `setMany` and `delMany`. */
 import { messageOf } from '../base/errors.js';
+import { withTags } from '../loading/entry.js';
 import type { DelOptions, Key, SetOptions } from '../protocol/apiTypes.js';
 import { toArray } from '../protocol/arguments.js';
-import type { Codec } from '../protocol/codec.js';
 import { InvalidArgumentError } from '../protocol/errors.js';
 import type { Request } from '../protocol/request.js';
 import { checkKey, delRequest, getRequest, setRequest } from '../protocol/requestBuilders.js';
 import type { ResponseReader } from '../protocol/responseReader.js';
 import { readApplied } from '../protocol/results.js';
+import type { TagSnapshot } from '../protocol/taggedEntry.js';
 import { checkValue } from '../protocol/value.js';
 import { OP_DELETE, OP_GET, OP_SET } from '../protocol/wire.js';
 import type { Batch } from './batchCall.js';
-import { mayBeTagged, type Tags } from './tags.js';
+import type { Reads } from './caching/reads.js';
+import { mayBeTagged } from './caching/tags.js';
+import type { View } from './view.js';
 
 /** Tagged entries that are read at once. With 255 tags each, they fit the default call queue. */
 const TAGGED_SLICE = 1000;
 
-type Entry = readonly [Key, unknown];
+type Name = Parameters<View['key']>[0];
+type Entry = readonly [Name, unknown];
 type RequestOf = (key: Key, index: number) => Request;
 
 /** Validates all items before anything is sent, and returns their keys. Errors name the index. */
@@ -30,22 +34,23 @@ function validateAll<T>(items: Iterable<T>, check: (item: T) => Key): Key[] {
   });
 }
 
+const keysOf = (names: Iterable<Name>, view: View): Key[] =>
+  validateAll(names, (name) => checkKey(view.key(name)));
+
 /** Reads many keys; the result is in key order. */
 export class GetBatch implements Batch<unknown[] | Promise<unknown[]>> {
   readonly keys: readonly Key[];
   readonly opcode = OP_GET;
   readonly readOnly = true;
   readonly #options: object | undefined;
-  readonly #codec: Codec;
   readonly #values: unknown[];
-  readonly #tags: Tags;
+  readonly #reads: Reads;
   /** The indexes of the keys that may be tagged entries, which are read again. */
   readonly #refused: number[] = [];
 
-  constructor(keys: Iterable<Key>, options: object | undefined, codec: Codec, tags: Tags) {
-    this.#tags = tags;
-    this.#codec = codec;
-    this.keys = validateAll(keys, checkKey);
+  constructor(names: Iterable<Name>, options: object | undefined, view: View) {
+    this.#reads = view.reads;
+    this.keys = keysOf(names, view);
     this.#options = options;
     this.#values = new Array<unknown>(this.keys.length).fill(undefined);
   }
@@ -56,7 +61,7 @@ export class GetBatch implements Batch<unknown[] | Promise<unknown[]>> {
 
   accept(index: number, response: ResponseReader): void {
     if (mayBeTagged(response)) this.#refused.push(index);
-    else this.#values[index] = this.#codec.readGet(response);
+    else this.#values[index] = this.#reads.readPlain(response);
   }
 
   result(): unknown[] | Promise<unknown[]> {
@@ -66,7 +71,7 @@ export class GetBatch implements Batch<unknown[] | Promise<unknown[]>> {
   async #readTagged(): Promise<unknown[]> {
     const read = async (index: number): Promise<void> => {
       const key = this.keys[index] as Key;
-      this.#values[index] = await this.#tags.get(key, this.#codec, this.#options);
+      this.#values[index] = await this.#reads.getTagged(key, this.#options);
     };
     for (let at = 0; at < this.#refused.length; at += TAGGED_SLICE)
       await Promise.all(this.#refused.slice(at, at + TAGGED_SLICE).map(read));
@@ -75,7 +80,7 @@ export class GetBatch implements Batch<unknown[] | Promise<unknown[]>> {
 }
 
 /** Writes many keys; the result is the number of writes applied. */
-class WriteBatch implements Batch<number> {
+export class WriteBatch implements Batch<number> {
   readonly keys: readonly Key[];
   readonly opcode: number;
   readonly readOnly = false;
@@ -87,6 +92,13 @@ class WriteBatch implements Batch<number> {
     this.opcode = opcode;
     this.keys = keys;
     this.#requestOf = requestOf;
+  }
+
+  /** The same writes, of tagged entries. */
+  withTags(tags: TagSnapshot): WriteBatch {
+    return new WriteBatch(this.opcode, this.keys, (key, index) =>
+      withTags(this.#requestOf(key, index), tags),
+    );
   }
 
   request(index: number): Request {
@@ -111,12 +123,12 @@ class WriteBatch implements Batch<number> {
 export function setBatch(
   entries: Iterable<Entry>,
   options: SetOptions | undefined,
-  codec: Codec,
-): Batch<number> {
+  view: View,
+): WriteBatch {
   const values: unknown[] = [];
-  const keys = validateAll(entries, ([key, value]) => {
-    checkKey(key);
-    const encoded = codec.encode(value);
+  const keys = validateAll(entries, ([name, value]) => {
+    const key = checkKey(view.key(name));
+    const encoded = view.codec.encode(value);
     checkValue(encoded);
     values.push(encoded);
     return key;
@@ -125,6 +137,10 @@ export function setBatch(
 }
 
 /** Deletes many keys. */
-export function delBatch(keys: Iterable<Key>, options?: DelOptions): Batch<number> {
-  return new WriteBatch(OP_DELETE, validateAll(keys, checkKey), (key) => delRequest(key, options));
+export function delBatch(
+  names: Iterable<Name>,
+  options: DelOptions | undefined,
+  view: View,
+): Batch<number> {
+  return new WriteBatch(OP_DELETE, keysOf(names, view), (key) => delRequest(key, options));
 }

@@ -1,8 +1,11 @@
 /** The interfaces between a call and the dispatcher that sends its requests. */
-import type { OrlopError } from '../protocol/errors.js';
+import type { Counters } from '../loading/counters.js';
+import type { Key } from '../protocol/apiTypes.js';
+import { OrlopError } from '../protocol/errors.js';
 import type { Request } from '../protocol/request.js';
+import { decodeCall } from '../protocol/resp/call.js';
 import type { ResponseReader } from '../protocol/responseReader.js';
-import { LEVEL_DEFAULT } from '../protocol/wire.js';
+import { LEVEL_DEFAULT, OP_CALL, OP_CLEAR } from '../protocol/wire.js';
 
 /** The destination of a call's requests. */
 export interface RequestSink {
@@ -36,6 +39,8 @@ export interface Call {
    * must not change until its promise settles, and those of a routed call are copies already.
    */
   copyArguments?(): void;
+  /** The keys that it may read or write; undefined for any. */
+  keys(): readonly Key[] | undefined;
   /** The requests that may have a value, to be changed before sending. Throws like `put`. */
   requests?(): readonly Request[];
   /** Writes requests while `sink` has capacity; true when all are written. Throws like `put`. */
@@ -86,7 +91,29 @@ export interface CallPolicy {
   readonly intent?: 'read' | 'write';
   /** In a cluster, called with the name of each node that a single request is given to. */
   readonly onAttempt?: (node: string | undefined) => void;
+  /**
+   * In a cluster, called while a single request is pending, and the master of its key is
+   * disconnected or has been declared dead.
+   */
+  readonly onMasterLost?: () => void;
   readonly contact?: LastContact | undefined;
+  /** The database of its keys, unless that is the client's. */
+  readonly database?: number | undefined;
+  /** Where a failure is counted. */
+  readonly counters?: Counters | undefined;
+}
+
+/** Counts the failure of a call, unless its caller has aborted it. */
+export function countFailure({ counters }: CallPolicy, error: unknown): void {
+  if (counters !== undefined && error instanceof OrlopError) counters.errors++;
+}
+
+/** The keys that a request names; undefined for all keys. */
+export function keysOf({ opcode, key, value }: Request): readonly Key[] | undefined {
+  if (opcode === OP_CLEAR) return undefined;
+  // Any argument of a Redis command may be a key.
+  if (opcode === OP_CALL) return decodeCall(value as Uint8Array)?.commands.flat();
+  return key === undefined ? [] : [key];
 }
 
 export const AT_MOST_ONCE: CallPolicy = { level: LEVEL_DEFAULT, idempotent: false };

@@ -1,5 +1,6 @@
 import { Fifo } from '../base/fifo.js';
 import { DisconnectedError, type OrlopError, QueueFullError } from '../protocol/errors.js';
+import { mapKeyOf } from '../protocol/mapKey.js';
 import type { Call } from './call.js';
 import type { Settings } from './options.js';
 
@@ -15,6 +16,8 @@ export class CallQueue {
   readonly #limits: QueueLimits;
   readonly #calls = new Fifo<Call>();
   #bytes = 0;
+  /** The keys of the batches of writes that `rotate` has looked at. */
+  readonly #written = new WeakMap<Call, ReadonlySet<string>>();
 
   constructor(limits: QueueLimits) {
     this.#limits = limits;
@@ -50,14 +53,21 @@ export class CallQueue {
     return this.#calls.peek();
   }
 
-  /** Moves the first call to the back, unless that would change the order of writes. */
+  /** Moves the first call to the back, unless it writes and another call must follow it. */
   rotate(): void {
     const first = this.#calls.peek();
     if (first === undefined) return;
     if (!first.readOnly)
-      for (const call of this.#calls) if (call !== first && !call.readOnly) return;
+      for (const call of this.#calls) if (call !== first && this.#follows(call, first)) return;
     this.#calls.shift();
     this.#calls.push(first);
+  }
+
+  #follows(call: Call, write: Call): boolean {
+    if (!call.readOnly) return true;
+    const written = this.#written.get(write) ?? new Set(write.keys()?.map(mapKeyOf));
+    this.#written.set(write, written);
+    return call.keys()?.some((key) => written.has(mapKeyOf(key))) ?? true;
   }
 
   /** Removes and returns the first call. */

@@ -1,7 +1,6 @@
 /** Publishes a client's operations on the tracing channels of `node:diagnostics_channel`. */
 import { AsyncResource } from 'node:async_hooks';
 import { type TracingChannel, tracingChannel } from 'node:diagnostics_channel';
-import type { Key } from '../protocol/apiTypes.js';
 import { commandOf, usesDatabase } from '../protocol/commands.js';
 import type { Request } from '../protocol/request.js';
 import { decodeCall } from '../protocol/resp/call.js';
@@ -9,7 +8,14 @@ import { readText } from '../protocol/text.js';
 import { NAMESPACE_STRONG, OP_CALL, OP_CLEAR } from '../protocol/wire.js';
 import type { Batch } from './batchCall.js';
 import type { ContactedNode, LastContact } from './call.js';
-import type { Operation, Task, TraceMessage, Tracer, TracingChannelName } from './tracing.js';
+import type {
+  Operation,
+  Subject,
+  Task,
+  TraceMessage,
+  Tracer,
+  TracingChannelName,
+} from './tracing.js';
 
 type Channel = TracingChannel<unknown, TraceMessage>;
 type Server = Pick<TraceMessage, 'serverAddress' | 'serverPort' | 'node'>;
@@ -21,6 +27,7 @@ const CALLS = channelOf('call');
 const LOCKS = channelOf('lock');
 const CHANNELS: Readonly<Record<Operation, Channel>> = {
   getOrSet: channelOf('getOrSet'),
+  getOrSetMany: channelOf('getOrSet'),
   load: channelOf('load'),
   lock: LOCKS,
   unlock: LOCKS,
@@ -58,11 +65,9 @@ function setServer(message: TraceMessage, node: ContactedNode): void {
 
 export class ChannelTracer implements Tracer {
   readonly #server: Server;
-  readonly #database: number;
 
-  constructor(url: string, database: number) {
+  constructor(url: string) {
     this.#server = serverOf({ url });
-    this.#database = database;
   }
 
   get tracesCalls(): boolean {
@@ -75,10 +80,15 @@ export class ChannelTracer implements Tracer {
     return ((...args) => resource.runInAsyncScope(() => task(...args))) as F;
   }
 
-  call<T>(request: Request, result: Promise<T>, contact: LastContact): Promise<T> {
+  call<T>(
+    request: Request,
+    result: Promise<T>,
+    contact: LastContact,
+    inDatabase?: number,
+  ): Promise<T> {
     const { opcode, namespace, key } = request;
     const operation = opcode === OP_CALL ? redisNameOf(request) : nameOf(opcode);
-    const inCache = usesDatabase(opcode) || opcode === OP_CLEAR ? this.#database : undefined;
+    const inCache = usesDatabase(opcode) || opcode === OP_CLEAR ? inDatabase : undefined;
     const database = namespace === NAMESPACE_STRONG ? 'strong' : inCache;
     // In place of a key, these have a value, a password or a mistaken name.
     const hasKey = !/^(AUTH|ECHO|PING|CALL)$/.test(operation);
@@ -86,16 +96,21 @@ export class ChannelTracer implements Tracer {
     return this.#publish(CALLS, details, () => result, contact);
   }
 
-  batch<T>({ opcode, keys }: Batch<T>, result: Promise<T>, contact: LastContact): Promise<T> {
+  batch<T>(
+    { opcode, keys }: Batch<T>,
+    result: Promise<T>,
+    contact: LastContact,
+    database: number,
+  ): Promise<T> {
     const operation = nameOf(opcode);
-    const details = { operation, database: this.#database, batchSize: keys.length };
+    const details = { operation, database, batchSize: keys.length };
     return this.#publish(CALLS, details, () => result, contact);
   }
 
-  trace<T>(operation: Operation, key: Key, task: Task<T>, contact?: LastContact): Promise<T> {
+  trace<T>(operation: Operation, subject: Subject, task: Task<T>): Promise<T> {
     const channel = CHANNELS[operation];
     if (!hasSubscribers(channel)) return task();
-    const database = channel === LOCKS ? 'strong' : this.#database;
+    const { key, database = 'strong', contact } = subject;
     return this.#publish(channel, { operation, database, key }, task, contact);
   }
 

@@ -307,6 +307,8 @@ export class Dispatcher implements RequestSink, ConnectionOwner {
 
   put(call: Call, index: number, request: Request): void {
     request.id = this.#inFlight.nextId();
+    const database = call.policy?.database;
+    if (database !== undefined) request.database = database;
     const remainingMs = Math.max(1, Math.ceil(call.deadlineMs - this.#nowMs));
     request.deadlineMs = remainingMs > MAX_DEADLINE_MS ? 0 : remainingMs;
     const control = this.#nextControlRequest?.();

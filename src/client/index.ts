@@ -17,7 +17,7 @@ const runtime = {
   timers: nodeTimers,
   random: systemRandom,
   gzip: zlibGzip,
-  createTracer: (url: string, database: number) => new ChannelTracer(url, database),
+  createTracer: (url: string) => new ChannelTracer(url),
 };
 
 /**

@@ -8,10 +8,11 @@
  * second. The waiter then asks again, which shows that it is still there, and takes the lock.
  */
 
+import { onAbort } from '../base/abort.js';
 import { backoffMs } from '../base/backoff.js';
 import { sleep, type Timer } from '../base/timers.js';
 import type { Key, Ttl } from '../protocol/apiTypes.js';
-import { checkOptions, optionNames } from '../protocol/arguments.js';
+import { checkOptions, optionNames, signalOf } from '../protocol/arguments.js';
 import { copyBytes } from '../protocol/bytes.js';
 import {
   BusyError,
@@ -47,13 +48,6 @@ import type { ControlPath } from './controlPath.js';
 import type { Runtime } from './runtime.js';
 import type { ReadResult } from './singleCall.js';
 import { type Tracer, traced } from './tracing.js';
-
-declare global {
-  /** Lets the client's types compile in a project that has neither the DOM's nor Node's. */
-  interface AbortSignal {
-    readonly aborted: boolean;
-  }
-}
 
 export interface LockOptions {
   /**
@@ -234,7 +228,9 @@ export class Lock {
     this.#abort('the lock was released');
     const lease = this.#lease;
     const { tracer, contact } = lease.deps;
-    this.#releasing ??= traced(tracer, 'unlock', lease.name, () => lease.release(), contact);
+    this.#releasing ??= traced(tracer, 'unlock', { key: lease.name, contact }, () =>
+      lease.release(),
+    );
     return this.#releasing;
   }
 
@@ -346,17 +342,15 @@ class Acquisition {
 export async function acquireLock(deps: LockDeps, name: Key, options?: LockOptions): Promise<Lock> {
   const { ttlMs, waitMs } = parseOptions(options);
   const key = checkKey(name);
-  const signal = options?.signal;
-  signal?.throwIfAborted();
+  const signal = signalOf(options);
   const lease = new Lease(deps, typeof key === 'string' ? key : copyBytes(key), ttlMs);
   const acquisition = new Acquisition(lease, waitMs);
-  const onAbort = (): void => void acquisition.cancel(signal?.reason);
-  signal?.addEventListener('abort', onAbort);
+  const stop = signal && onAbort(signal, () => void acquisition.cancel(signal.reason));
   deps.held.add(acquisition);
   try {
     return await acquisition.run();
   } finally {
-    signal?.removeEventListener('abort', onAbort);
+    stop?.();
     deps.held.delete(acquisition);
   }
 }

@@ -3,13 +3,13 @@
  * credentials. Each attempt comes after half of the time that the login has left. That also retries
  * a function that fails, hangs or still returns the old token, and a login that the node refuses.
  */
-import type { Timer } from '../base/timers.js';
+import { MAX_TIMER_MS, type Timer } from '../base/timers.js';
 import type { HelloResponse } from '../protocol/hello.js';
 import type { ResponseReader } from '../protocol/responseReader.js';
 import { STATUS } from '../protocol/status.js';
 import type { Connection } from './connection.js';
 import { helloFrame, readHelloResponse } from './handshake.js';
-import { type CredentialsProvider, credentialsToken, MAX_TIMER_MS } from './options.js';
+import { type CredentialsProvider, credentialsToken } from './options.js';
 import type { ClientContext } from './runtime.js';
 
 /** The request id of a HELLO after the handshake. */

@@ -2,6 +2,8 @@
 
 import { DATABASE_RULE, isDatabase } from '../base/databases.js';
 import { KIB, MIB, parseSize } from '../base/sizes.js';
+import { MAX_TIMER_MS } from '../base/timers.js';
+import type { CallOptions } from '../protocol/apiTypes.js';
 import { checkOptions } from '../protocol/arguments.js';
 import {
   type ConsistencyLevel,
@@ -21,8 +23,7 @@ import {
   resolveNearCacheOptions,
 } from './nearCache/options.js';
 
-/** The maximum delay that `setTimeout` supports. */
-export const MAX_TIMER_MS = 2 ** 31 - 1;
+export type { CallOptions };
 
 /** The wire number of a consistency level. Throws `InvalidArgumentError`. */
 export function levelNumber(level: ConsistencyLevel | undefined): number {
@@ -163,18 +164,6 @@ export interface ClientOptions<V = unknown> {
   readonly onEvent?: EventListener | undefined;
 }
 
-/** Options accepted by every call. Each defaults to the client option of the same name. */
-export interface CallOptions {
-  /** Timeout of this call in milliseconds, including time spent queued. */
-  readonly timeoutMs?: number | undefined;
-  /** The consistency level: how many owners of the key must respond. */
-  readonly level?: ConsistencyLevel | undefined;
-  /** Whether a write may be resent, to any node, even if it may already have been applied. */
-  readonly retryWrites?: boolean | undefined;
-  /** With false, a read goes to a node even if the near cache has the key. */
-  readonly nearCache?: boolean | undefined;
-}
-
 type Defaulted = Omit<
   ClientOptions,
   'tls' | 'token' | 'credentials' | 'onEvent' | 'serializer' | 'nearCache' | 'level' | 'compress'
@@ -292,9 +281,8 @@ export function resolveOptions(options: ClientOptions, urlToken: string | undefi
     options.nearCache === undefined ? undefined : resolveNearCacheOptions(options.nearCache);
   const settings = {
     ...DEFAULTS,
-    // Both may read from a node that lacks an own write: the near cache after a failover, and a
-    // client with a zone whenever the key's master is in another one.
-    session: nearCache !== undefined || Boolean(options.zone),
+    // Such a client reads from a node that may lack an own write, if the master is in another zone.
+    session: Boolean(options.zone),
     ...withoutUndefined(options),
     isSessionImplied: options.session === undefined,
     mayCredentialsChange: typeof token === 'function' || typeof options.tls === 'function',

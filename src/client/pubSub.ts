@@ -6,9 +6,10 @@
  * again.
  */
 
+import { onAbort, untilAborted } from '../base/abort.js';
 import { ignore } from '../base/ignore.js';
 import type { Timer } from '../base/timers.js';
-import { checkOptions, optionNames } from '../protocol/arguments.js';
+import { checkOptions, optionNames, signalOf } from '../protocol/arguments.js';
 import { errorOfStatus, InvalidArgumentError } from '../protocol/errors.js';
 import { MESSAGE_ID, readMessage } from '../protocol/pubsub.js';
 import type { Request } from '../protocol/request.js';
@@ -32,9 +33,9 @@ import { type ReadResult, submitRequest } from './singleCall.js';
 export type MessageListener<T> = (message: T, channel: string) => unknown;
 
 /** Options of `publish`. */
-export type PublishOptions = Pick<CallOptions, 'timeoutMs'>;
+export type PublishOptions = Pick<CallOptions, 'timeoutMs' | 'signal'>;
 
-/** Options of `subscribe` and `psubscribe`. */
+/** Options of `subscribe` and `psubscribe`. The signal also ends the subscription. */
 export interface SubscribeOptions extends PublishOptions {
   /** Called when the subscription works again after a lost connection, which may lose messages. */
   readonly onResubscribe?: (() => unknown) | undefined;
@@ -66,9 +67,10 @@ interface Topic {
 }
 
 const RESUBSCRIBE_ID = 0xffff_fffc;
-const PUBLISH_OPTIONS = optionNames<PublishOptions>({ timeoutMs: true });
+const PUBLISH_OPTIONS = optionNames<PublishOptions>({ timeoutMs: true, signal: true });
 const SUBSCRIBE_OPTIONS = optionNames<SubscribeOptions>({
   timeoutMs: true,
+  signal: true,
   onResubscribe: true,
   onError: true,
 });
@@ -149,6 +151,7 @@ export class PubSubConnection implements ConnectionObserver {
     checkOptions(options, SUBSCRIBE_OPTIONS);
     if (typeof onMessage !== 'function')
       throw new InvalidArgumentError('the listener must be a function');
+    const signal = signalOf(options);
     const id = topicId(flags, checkName(key));
     const topic = this.#topics.get(id) ?? { flags, key, listeners: new Set() };
     const listener = { ...options, decode, onMessage, isConfirmed: false } as Listener;
@@ -156,7 +159,11 @@ export class PubSubConnection implements ConnectionObserver {
     topic.listeners.add(listener);
     const ping = (): void => this.#dispatcher.keepalive.ping();
     this.#keepAlive ??= this.#router.context.timers.every(this.#router.context.stallMs, ping);
-    const unsubscribe = (): Promise<void> => this.#unsubscribe(topic, listener);
+    const unsubscribe = (): Promise<void> => {
+      stopAbort?.();
+      return this.#unsubscribe(topic, listener);
+    };
+    const stopAbort = signal && onAbort(signal, () => void unsubscribe());
     const confirm = (response: ResponseReader): void => {
       if (response.status === STATUS.NO_SPACE)
         throw errorOfStatus(response.status, 'too many subscriptions on the node; end some');
@@ -164,7 +171,8 @@ export class PubSubConnection implements ConnectionObserver {
       listener.isConfirmed = true;
     };
     try {
-      await this.submit({ id: 0, opcode: OP_SUBSCRIBE, flags, key }, confirm, timeoutMs);
+      const request = { id: 0, opcode: OP_SUBSCRIBE, flags, key };
+      await untilAborted(this.submit(request, confirm, timeoutMs), signal);
     } catch (error) {
       void unsubscribe();
       throw error;

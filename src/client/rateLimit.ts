@@ -37,6 +37,7 @@ const OPTIONS = optionNames<RateLimitOptions>({
   timeoutMs: true,
   level: true,
   retryWrites: true,
+  signal: true,
 });
 
 function windowMsOf(window: Ttl | undefined): number {

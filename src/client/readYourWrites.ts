@@ -32,6 +32,8 @@ export interface ReadYourWritesSession {
 export class SessionTracker implements ReadYourWritesSession {
   /** Called when `merge` has added writes. */
   onMerge: (() => void) | undefined;
+  /** Until then no node is told of the session. */
+  isActive = false;
   readonly #token = new SessionToken();
   /** Incremented whenever a watermark advances. */
   #revision = 0;
@@ -41,6 +43,11 @@ export class SessionTracker implements ReadYourWritesSession {
   constructor(token = '', isBestEffort = false) {
     this.#flags = isBestEffort ? FLAG_BEST_EFFORT : 0;
     if (token !== '') this.merge(token);
+  }
+
+  /** Covers the writes from now on. */
+  activate(): void {
+    this.isActive = true;
   }
 
   get token(): string {
@@ -69,7 +76,7 @@ export class SessionTracker implements ReadYourWritesSession {
     return {
       /** The SESSION request to send before the next request; undefined if the node is current. */
       nextRequest: (): Request | undefined => {
-        if (!enabled || sentRevision === this.#revision) return undefined;
+        if (!this.isActive || !enabled || sentRevision === this.#revision) return undefined;
         sentRevision = this.#revision;
         const value = this.#token.encode();
         return { id: SESSION_ID, opcode: OP_SESSION, flags: this.#flags, value };
@@ -100,8 +107,10 @@ export class SessionTracker implements ReadYourWritesSession {
   }
 }
 
-/** The tracker that the settings ask for, if any. */
+/** Undefined for `session: false`. Without the option, a near cache may activate it later. */
 export function sessionOf({ session, isSessionImplied }: Settings): SessionTracker | undefined {
-  if (session === false) return undefined;
-  return new SessionTracker(session === true ? '' : session, isSessionImplied);
+  if (session === false && !isSessionImplied) return undefined;
+  const tracker = new SessionTracker(typeof session === 'string' ? session : '', isSessionImplied);
+  if (session !== false) tracker.activate();
+  return tracker;
 }

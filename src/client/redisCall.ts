@@ -35,7 +35,12 @@ export interface CommandOptions extends Omit<CallOptions, 'retryWrites' | 'nearC
   readonly bytes?: boolean | undefined;
 }
 
-const OPTIONS = optionNames<CommandOptions>({ timeoutMs: true, level: true, bytes: true });
+const OPTIONS = optionNames<CommandOptions>({
+  timeoutMs: true,
+  level: true,
+  signal: true,
+  bytes: true,
+});
 /** The commands that have `numkeys` or a subcommand before their first key. */
 const KEY_AT_2 =
   /^([sz]intercard|z(union|inter|diff)|[lz]mpop|object|memory|bitop|msetex|xgroup|xinfo)$/i;

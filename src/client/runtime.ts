@@ -18,7 +18,7 @@ export interface Runtime extends BaseRuntime {
   readonly openSocket: SocketFactory;
   /** Without it, values pass as they are stored, as a backup needs them. */
   readonly gzip?: Gzip;
-  readonly createTracer?: (url: string, database: number) => Tracer;
+  readonly createTracer?: (url: string) => Tracer;
 }
 
 /** The settings and the platform of one client, which all of its parts get. */

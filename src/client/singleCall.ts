@@ -1,10 +1,11 @@
+import type { Key } from '../protocol/apiTypes.js';
 import { copyBytes } from '../protocol/bytes.js';
 import { isRead } from '../protocol/commands.js';
 import type { OrlopError } from '../protocol/errors.js';
 import type { Request } from '../protocol/request.js';
 import type { ResponseReader } from '../protocol/responseReader.js';
-import { ENCODING_RAW } from '../protocol/wire.js';
-import type { Call, CallPolicy, RequestSink } from './call.js';
+import { ENCODING_RAW, OP_SCAN } from '../protocol/wire.js';
+import { type Call, type CallPolicy, countFailure, keysOf, type RequestSink } from './call.js';
 
 /**
  * Converts a response to a command's result, or throws the error for its status. A call also passes
@@ -14,6 +15,15 @@ export type ReadResult<T> = (response: ResponseReader, request?: Request) => T;
 
 function copyIfBytes(data: string | Uint8Array): string | Uint8Array {
   return typeof data === 'string' ? data : copyBytes(data);
+}
+
+/** Replaces the caller's buffers in `request` with copies. */
+export function copyArguments(request: Request): void {
+  if (request.key !== undefined) request.key = copyIfBytes(request.key);
+  // Other values are strings, or were encoded for this call.
+  if (request.encoding === ENCODING_RAW && request.value !== undefined) {
+    request.value = copyIfBytes(request.value);
+  }
 }
 
 /** A call that consists of one request. */
@@ -67,11 +77,13 @@ export class SingleCall<T> implements Call {
     const request = this.#request;
     if (this.#copied || request === undefined) return;
     this.#copied = true;
-    if (request.key !== undefined) request.key = copyIfBytes(request.key);
-    // Other values are strings, or were encoded for this call.
-    if (request.encoding === ENCODING_RAW && request.value !== undefined) {
-      request.value = copyIfBytes(request.value);
-    }
+    copyArguments(request);
+  }
+
+  keys(): readonly Key[] | undefined {
+    const request = this.#request;
+    if (request === undefined) return [];
+    return request.opcode === OP_SCAN ? undefined : keysOf(request);
   }
 
   requests(): readonly Request[] {
@@ -95,6 +107,7 @@ export class SingleCall<T> implements Call {
     try {
       this.#resolve(this.#read(response, this.#request));
     } catch (error) {
+      countFailure(this.policy, error);
       this.#reject(error);
     }
   }
@@ -103,6 +116,7 @@ export class SingleCall<T> implements Call {
     if (this.done) return;
     this.done = true;
     this.#request = undefined;
+    countFailure(this.policy, error);
     this.#reject(error);
   }
 

@@ -44,7 +44,7 @@ import type { CallOptions } from './options.js';
 import type { ReadResult } from './singleCall.js';
 
 /** Options of every strong call. There is no level, and a write is never sent twice. */
-export type StrongCallOptions = Pick<CallOptions, 'timeoutMs'>;
+export type StrongCallOptions = Pick<CallOptions, 'timeoutMs' | 'signal'>;
 export type StrongSetOptions = Omit<SetWithMetaOptions, 'expiresAt'> & StrongCallOptions;
 
 /** Submits a request. `isIdempotent` allows sending it again although it may have run. */
@@ -55,7 +55,7 @@ export type SubmitCall = <T>(
   isIdempotent: boolean,
 ) => Promise<T>;
 
-const TXN_OPTIONS = optionNames<StrongCallOptions>({ timeoutMs: true });
+const TXN_OPTIONS = optionNames<StrongCallOptions>({ timeoutMs: true, signal: true });
 
 /**
  * A second keyspace, separate from the cache and replicated with Raft. Its keys are never evicted.

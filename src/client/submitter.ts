@@ -1,101 +1,55 @@
 /**
- * The connections and caches that a client shares with its views. It turns requests into calls with
- * a deadline, and hands them to the near cache or the router.
+ * Turns the requests of one view into calls with a deadline, and hands them to its near cache or
+ * the router.
  */
-import { ignore } from '../base/ignore.js';
+import { onAbort } from '../base/abort.js';
 import { rejectOnThrow, withResolvers } from '../base/promises.js';
+import type { Counters } from '../loading/counters.js';
 import type { Key } from '../protocol/apiTypes.js';
-import { isRead, isReadModifyWrite } from '../protocol/commands.js';
-import { ClosedError, TimeoutError } from '../protocol/errors.js';
+import { signalOf } from '../protocol/arguments.js';
+import { isRead, isReadModifyWrite, isWrite } from '../protocol/commands.js';
+import type { ConsistencyLevel } from '../protocol/consistencyLevel.js';
+import { TimeoutError } from '../protocol/errors.js';
 import type { Request } from '../protocol/request.js';
-import { getRequest } from '../protocol/requestBuilders.js';
-import { readApplied } from '../protocol/results.js';
-import { parseAddress, requireTls } from './address.js';
+import { NAMESPACE_STRONG } from '../protocol/wire.js';
 import { type Batch, BatchCall } from './batchCall.js';
-import { AT_MOST_ONCE, type CallPolicy, IDEMPOTENT } from './call.js';
-import { ControlPath } from './controlPath.js';
-import { safeListener } from './events.js';
-import type { LockDeps } from './lock.js';
-import { NearCache } from './nearCache/nearCache.js';
-import {
-  type CallOptions,
-  type ClientOptions,
-  levelNumber,
-  resolveOptions,
-  timeoutOf,
-} from './options.js';
-import { PubSubConnection } from './pubSub.js';
-import { ReadThrough } from './readThrough.js';
-import { sessionOf } from './readYourWrites.js';
+import { type Call, type CallPolicy, keysOf } from './call.js';
+import type { NearCache } from './nearCache/nearCache.js';
+import { type CallOptions, levelNumber, timeoutOf } from './options.js';
 import type { Peer } from './routing/peer.js';
-import { Router } from './routing/router.js';
-import type { ClientContext, Runtime } from './runtime.js';
-import { type ReadResult, SingleCall } from './singleCall.js';
-import { type Send, Tags } from './tags.js';
-import type { Tracer } from './tracing.js';
-import { ChangeStreams } from './watch/changeStreams.js';
+import type { Shared } from './shared.js';
+import { copyArguments, type ReadResult, SingleCall } from './singleCall.js';
 
-/** Its methods throw `InvalidArgumentError` for invalid options. */
-export class Submitter {
-  readonly context: ClientContext;
-  readonly router: Router;
-  readonly changes: ChangeStreams;
+/** Where the requests of a view go, and where they are counted. */
+export interface Scope {
+  readonly database: number;
+  readonly level: ConsistencyLevel | undefined;
   readonly near: NearCache | undefined;
-  readonly tracer: Tracer | undefined;
-  readonly readThrough: ReadThrough;
-  readonly lockDeps: LockDeps;
-  readonly #control: ControlPath;
-  #pubSub: PubSubConnection | undefined;
+  readonly counters: Counters;
+}
 
-  constructor(urls: readonly string[], options: ClientOptions, runtime: Runtime) {
-    const addresses = urls.map((url) => parseAddress(url));
-    const token = addresses.find((address) => address.token !== undefined)?.token;
-    const context = { ...resolveOptions(options, token), ...runtime };
-    if (options.tls !== undefined) addresses.forEach(requireTls);
-    const seeds = addresses.map(({ url }) => url);
-    this.context = context;
-    this.router = new Router(seeds, context, sessionOf(context));
-    this.#control = new ControlPath(this.router);
-    this.changes = new ChangeStreams(this.router);
-    this.near = context.nearCache && new NearCache(context.nearCache, this.router, this.changes);
-    this.tracer = runtime.createTracer?.(seeds[0] ?? '', context.database);
-    this.readThrough = this.#createReadThrough();
-    this.lockDeps = { ...context, control: this.#control, tracer: this.tracer, held: new Set() };
-  }
+/** Its methods throw `InvalidArgumentError` for invalid options, and the reason of an abort. */
+export class Submitter {
+  readonly #shared: Shared;
+  readonly #scope: Scope;
+  readonly #idempotent: CallPolicy;
+  readonly #atMostOnce: CallPolicy;
 
-  #createReadThrough(): ReadThrough {
-    const submit: Send = (request, read, options) => this.#failFast(request, read, options);
-    const tags = new Tags(this.context, submit);
-    return new ReadThrough({
-      ...this.context,
-      tags,
-      tracer: this.tracer,
-      get: (key, options, codec) =>
-        submit(getRequest(key, true, options), tags.metaReader(key, codec, options), options),
-      submit,
-      store: (request, options) => this.call(() => request, readApplied, options),
-      renew: (request, options) => {
-        const policy = this.policy(options, false);
-        return this.#control.submit(request, readApplied, policy, timeoutOf(this.context, options));
-      },
-      emit: safeListener(this.context.onEvent),
-      watchKey: (key, wake) => this.changes.watchKey(key, wake),
-    });
-  }
-
-  /** Connects on first use. */
-  pubSub(): PubSubConnection {
-    if (this.router.closed) throw new ClosedError();
-    this.#pubSub ??= new PubSubConnection(this.router);
-    return this.#pubSub;
+  constructor(shared: Shared, scope: Scope) {
+    const { level, counters } = scope;
+    const database = scope.database === shared.context.database ? undefined : scope.database;
+    this.#shared = shared;
+    this.#scope = scope;
+    this.#idempotent = { level: levelNumber(level), idempotent: true, database, counters };
+    this.#atMostOnce = { ...this.#idempotent, idempotent: false };
   }
 
   /** Throws `InvalidArgumentError` for an unknown level. */
   policy(options: CallOptions | undefined, readOnly: boolean): CallPolicy {
-    const level = options?.level ?? this.context.level;
-    const idempotent = readOnly || (options?.retryWrites ?? this.context.retryWrites);
-    if (level === undefined) return idempotent ? IDEMPOTENT : AT_MOST_ONCE;
-    return { level: levelNumber(level), idempotent };
+    const isIdempotent = readOnly || (options?.retryWrites ?? this.#shared.context.retryWrites);
+    const policy = isIdempotent ? this.#idempotent : this.#atMostOnce;
+    const level = options?.level ?? undefined;
+    return level === undefined ? policy : { ...policy, level: levelNumber(level) };
   }
 
   /** Errors thrown by `build` reject the promise. `get` and `set` save the cost of its closure. */
@@ -108,35 +62,25 @@ export class Submitter {
     return rejectOnThrow(() => this.submit(build(), read, options, this.policy(options, readOnly)));
   }
 
-  /** Like `call`, but rejects instead of waiting for a node whose circuit breaker is open. */
-  #failFast<T>(request: Request, read: ReadResult<T>, options: CallOptions): Promise<T> {
+  /**
+   * Like `call`, but rejects instead of waiting for a node whose circuit breaker is open, or for
+   * the next master of the key. The request may then still run, and `read` with it.
+   */
+  failFast<T>(request: Request, read: ReadResult<T>, options: CallOptions): Promise<T> {
     return rejectOnThrow(() => {
-      const policy = { ...this.policy(options, isRead(request.opcode)), failFast: true };
-      const result = this.submit(request, read, options, policy);
-      const { key, opcode, flags = 0 } = request;
-      const needsMaster = key !== undefined && isReadModifyWrite(opcode, flags);
-      return needsMaster ? this.#unlessMasterIsLost(key, result) : result;
-    });
-  }
-
-  /** Rejects instead of waiting for the next master of `key`. The request may still run. */
-  #unlessMasterIsLost<T>(key: Key, result: Promise<T>): Promise<T> {
-    const { router, context } = this;
-    const master = router.firstOwner(key, 'write');
-    if (master === undefined || master === router.single) return result;
-    const startMs = router.nowMs();
-    return new Promise((resolve, reject) => {
-      const timer = context.timers.every(Math.ceil(context.hedgeMs / 8), () => {
-        if (!router.hasLost(master, router.nowMs() - startMs)) return;
-        timer.cancel();
+      const { opcode, flags = 0 } = request;
+      const policy = { ...this.policy(options, isRead(opcode)), failFast: true };
+      if (!isReadModifyWrite(opcode, flags)) return this.submit(request, read, options, policy);
+      const { promise, resolve, reject } = withResolvers<T>();
+      const onMasterLost = (): void =>
         reject(new TimeoutError("the key's master does not respond", { outcome: 'unknown' }));
-      });
-      result.then(resolve, reject).finally(() => timer.cancel());
+      this.submit(request, read, options, { ...policy, onMasterLost }).then(resolve, reject);
+      return promise;
     });
   }
 
   submitWrite<T>(request: Request, read: ReadResult<T>, options?: CallOptions): Promise<T> {
-    this.readThrough.invalidate(request.key);
+    this.#shared.flights.invalidate(request.key);
     return this.submit(request, read, options, this.policy(options, false));
   }
 
@@ -148,8 +92,15 @@ export class Submitter {
     policy: CallPolicy,
     peer?: Peer,
   ): Promise<T> {
-    const { context, router, near, tracer } = this;
+    const { context, router, tracer, held } = this.#shared;
     const timeoutMs = timeoutOf(context, options);
+    const signal = signalOf(options);
+    if (!held.isEmpty && held.blocks(keysOf(request))) {
+      copyArguments(request);
+      return held.hold(keysOf(request), undefined, { timeoutMs, signal }, (leftMs) =>
+        this.submit(request, read, { ...options, timeoutMs: leftMs }, policy, peer),
+      );
+    }
     const nowMs = context.clock.monotonicMs();
     const { promise, resolve, reject } = withResolvers<T>();
     const contact = tracer?.tracesCalls ? {} : undefined;
@@ -164,18 +115,40 @@ export class Submitter {
       resolve,
       reject,
     );
-    if (peer !== undefined) router.submitTo(peer, call, nowMs);
-    else if (near === undefined) router.submit(call, nowMs);
-    else if (near.submit(call as SingleCall<unknown>, nowMs, options?.nearCache !== false))
-      return promise;
-    return isTraced ? tracer.call(request, promise, contact) : promise;
+    const sent = this.#passNearCaches(call as SingleCall<unknown>, request, options, nowMs);
+    if (sent === undefined) return promise;
+    if (signal !== undefined) failOnAbort(sent, promise, signal);
+    if (peer === undefined) router.submit(sent, nowMs);
+    else router.submitTo(peer, sent, nowMs);
+    return isTraced ? tracer.call(request, promise, contact, this.#scope.database) : promise;
+  }
+
+  /** Returns the call to send, or undefined if the view's near cache has answered it. */
+  #passNearCaches(
+    call: SingleCall<unknown>,
+    request: Request,
+    options: CallOptions | undefined,
+    nowMs: number,
+  ): Call | undefined {
+    const { nearCaches } = this.#shared;
+    if (nearCaches.isEmpty || request.namespace === NAMESPACE_STRONG) return call;
+    const { near, database } = this.#scope;
+    if (isWrite(request.opcode)) return nearCaches.write(database, call, request);
+    return near === undefined || options?.nearCache === false ? call : near.read(call, nowMs);
   }
 
   submitBatch<T>(batch: Batch<T>, options: CallOptions | undefined): Promise<T> {
-    const { context, router, near, tracer } = this;
-    if (!batch.readOnly) for (const key of batch.keys) this.readThrough.invalidate(key);
+    const { context, router, nearCaches, tracer, flights, held } = this.#shared;
+    const { database } = this.#scope;
+    if (!batch.readOnly) for (const key of batch.keys) flights.invalidate(key);
     const timeoutMs = timeoutOf(context, options);
     const policy = this.policy(options, batch.readOnly);
+    const signal = signalOf(options);
+    if (held.blocks(batch.keys)) {
+      return held.hold(batch.keys, undefined, { timeoutMs, signal }, (leftMs) =>
+        this.submitBatch(batch, { ...options, timeoutMs: leftMs }),
+      );
+    }
     const nowMs = context.clock.monotonicMs();
     const { promise, resolve, reject } = withResolvers<T>();
     const contact = tracer?.tracesCalls ? {} : undefined;
@@ -189,15 +162,33 @@ export class Submitter {
       resolve,
       reject,
     );
+    if (signal !== undefined) failOnAbort(call, promise, signal);
     router.submit(call, nowMs);
-    const result = near === undefined || batch.readOnly ? promise : near.writeBatch(batch, promise);
-    return isTraced ? tracer.batch(batch, result, contact) : result;
+    const result =
+      nearCaches.isEmpty || batch.readOnly
+        ? promise
+        : promise.finally(nearCaches.beginWrite(database, batch.keys));
+    return isTraced ? tracer.batch(batch, result, contact, database) : result;
   }
 
-  close(drainMs: number): Promise<void> {
-    for (const lock of this.lockDeps.held) void lock.release();
-    const routers = [this.router.close(drainMs), this.#control.close(drainMs)];
-    const closing = Promise.all([...routers, this.changes.close()]).then(ignore);
-    return this.#pubSub?.close(drainMs).then(() => closing) ?? closing;
+  /** Sends a write once `ready` has resolved. Later calls for its keys stay behind it. */
+  holdWrite<R, T>(
+    keys: readonly Key[],
+    ready: Promise<R>,
+    options: CallOptions,
+    send: (options: CallOptions, ready: R) => Promise<T>,
+  ): Promise<T> {
+    const { context, flights, held } = this.#shared;
+    for (const key of keys) flights.invalidate(key);
+    const limits = { timeoutMs: timeoutOf(context, options), signal: options.signal };
+    return held.hold(keys, ready, limits, (timeoutMs, result) =>
+      send({ ...options, timeoutMs }, result),
+    );
   }
+}
+
+/** What has not been sent yet is then never sent. */
+function failOnAbort(call: Call, result: Promise<unknown>, signal: AbortSignal): void {
+  const stop = onAbort(signal, () => call.fail(signal.reason));
+  result.then(stop, stop);
 }

@@ -6,7 +6,7 @@ import type { LastContact } from './call.js';
 
 /** The message of all `orlop:…` tracing channels. One object serves all events of an operation. */
 export interface TraceMessage {
-  /** A native or Redis command in upper case, or `getOrSet`, `load`, `lock` or `unlock`. */
+  /** A native or Redis command in upper case, or an `Operation`. */
   readonly operation: string;
   /**
    * At the end of a call or a lock operation, the node that served it or was tried last. Until
@@ -40,22 +40,34 @@ export interface Tracer {
   /** Makes `task` run in the current asynchronous context, instead of in that of a socket. */
   bind<F extends (...args: never[]) => unknown>(task: F): F;
   /** Publishes a call that has just been submitted, and settles as that does. */
-  call<T>(request: Request, result: Promise<T>, contact: LastContact): Promise<T>;
-  batch<T>(batch: Batch<T>, result: Promise<T>, contact: LastContact): Promise<T>;
+  call<T>(
+    request: Request,
+    result: Promise<T>,
+    contact: LastContact,
+    database?: number,
+  ): Promise<T>;
+  batch<T>(batch: Batch<T>, result: Promise<T>, contact: LastContact, database: number): Promise<T>;
   /** Runs `task`, which gets the message if there is a subscriber. */
-  trace<T>(operation: Operation, key: Key, task: Task<T>, contact?: LastContact): Promise<T>;
+  trace<T>(operation: Operation, subject: Subject, task: Task<T>): Promise<T>;
 }
 
-export type Operation = 'getOrSet' | 'load' | 'lock' | 'unlock';
+export type Operation = 'getOrSet' | 'getOrSetMany' | 'load' | 'lock' | 'unlock';
+
+/** What an operation is about. A lock has no database. */
+export interface Subject {
+  readonly key?: Key | undefined;
+  readonly database?: number;
+  readonly contact?: LastContact | undefined;
+}
+
 export type Task<T> = (message?: TraceMessage) => Promise<T>;
 
 /** `Tracer.trace`, also for a runtime that has no tracer. */
 export function traced<T>(
   tracer: Tracer | undefined,
   name: Operation,
-  key: Key,
+  subject: Subject,
   task: Task<T>,
-  contact?: LastContact,
 ) {
-  return tracer === undefined ? task() : tracer.trace(name, key, task, contact);
+  return tracer === undefined ? task() : tracer.trace(name, subject, task);
 }

@@ -2,6 +2,14 @@
  * Argument and result types shared by the client and the embedded cache. The client returns
  * promises of the results that the embedded cache returns synchronously.
  */
+import type { ConsistencyLevel } from './consistencyLevel.js';
+
+declare global {
+  /** Lets the client's types compile in a project that has neither the DOM's nor Node's. */
+  interface AbortSignal {
+    readonly aborted: boolean;
+  }
+}
 
 /** A key of 1 to 65,535 bytes. A string is encoded as UTF-8. */
 export type Key = string | Uint8Array;
@@ -123,8 +131,61 @@ export interface ScanOptions {
   readonly pageSize?: number | undefined;
 }
 
+/** The option that a client's `scan` has besides. */
+export interface MatchOptions {
+  /** List only keys that match this glob pattern: `*`, `?`, `[a-z]`, and `\` to escape. */
+  readonly match?: string | undefined;
+}
+
 /** Options of `clear`. */
 export interface ClearOptions {
   /** Deletes the keys of all databases, which needs the `admin` permission. Default: false. */
   readonly all?: boolean | undefined;
 }
+
+/** Options accepted by every call. A client option of the same name is the default. */
+export interface CallOptions {
+  /** Timeout of this call in milliseconds, including time spent queued. */
+  readonly timeoutMs?: number | undefined;
+  /** The consistency level: how many owners of the key must respond. */
+  readonly level?: ConsistencyLevel | undefined;
+  /** Whether a write may be resent, to any node, even if it may already have been applied. */
+  readonly retryWrites?: boolean | undefined;
+  /** With false, a read goes to a node even if the near cache has the key. */
+  readonly nearCache?: boolean | undefined;
+  /** Ends the wait: the call rejects with the signal's reason. A write may still be applied. */
+  readonly signal?: AbortSignal | undefined;
+}
+
+type Unchanged = Date | RegExp | ArrayBuffer | ArrayBufferView;
+
+type Converted<T> = T extends Unchanged
+  ? T
+  : T extends { toJSON(): infer Json }
+    ? Json
+    : T extends ReadonlyMap<infer K, infer V>
+      ? Map<Stored<K>, Stored<V>>
+      : T extends ReadonlySet<infer V>
+        ? Set<Stored<V>>
+        : { [Name in keyof T]: Stored<T[Name]> };
+
+/** Whether a `toJSON` method occurs within the first levels of `T`. A type may contain itself. */
+type HasToJson<T, Depth extends unknown[] = []> = Depth['length'] extends 6
+  ? false
+  : T extends Unchanged
+    ? false
+    : T extends { toJSON(): unknown }
+      ? true
+      : T extends ReadonlyMap<infer K, infer V>
+        ? HasToJson<K | V, [...Depth, 0]>
+        : T extends ReadonlySet<infer V> | readonly (infer V)[]
+          ? HasToJson<V, [...Depth, 0]>
+          : T extends object
+            ? HasToJson<T[keyof T], [...Depth, 0]>
+            : false;
+
+/** What a value of the type `T` is read back as: an object with `toJSON` becomes its result. */
+export type Stored<T> = 0 extends 1 & T ? T : true extends HasToJson<T> ? Converted<T> : T;
+
+/** `Stored<T>`, unless the cache has the type `V` of a serializer or a namespace. */
+export type ReadBack<V, T> = unknown extends V ? Stored<T> : T;

@@ -34,3 +34,15 @@ export function toArray<T>(items: Iterable<T>): T[] {
     'expected an array or another iterable of keys or of [key, value] pairs',
   );
 }
+
+/** Returns the `signal` of a call's options. Throws its reason if it has aborted already. */
+export function signalOf(
+  options: { readonly signal?: AbortSignal | undefined } | undefined,
+): AbortSignal | undefined {
+  const signal = options?.signal;
+  if (signal === undefined) return undefined;
+  if (typeof signal?.addEventListener !== 'function')
+    throw new InvalidArgumentError('signal must be an AbortSignal, such as controller.signal');
+  if (signal.aborted) throw signal.reason;
+  return signal;
+}

@@ -29,6 +29,7 @@ import {
   FLAG_USAGE,
   FLAG_VERSION,
   FLAG_WITH_EXPIRY,
+  FLAG_WITH_LEASES,
   FLAG_WITH_META,
   OP_CALL,
   OP_CHANGES,
@@ -187,7 +188,8 @@ export const COMMANDS: readonly Command[] = [
     access: 'read',
     category: 'read',
     permission: PERMISSION.scan,
-    flags: FLAG_CURSOR | FLAG_LIMIT | FLAG_PEEK | FLAG_WITH_META | FLAG_WITH_EXPIRY,
+    flags:
+      FLAG_CURSOR | FLAG_LIMIT | FLAG_PEEK | FLAG_WITH_META | FLAG_WITH_EXPIRY | FLAG_WITH_LEASES,
     key: 'optional',
     value: true,
   }),

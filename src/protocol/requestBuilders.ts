@@ -85,7 +85,7 @@ export function parseTtl(ttl: Ttl): number | undefined {
 const MAX_I64 = 2n ** 63n - 1n;
 
 /** Options accepted by every client call. The embedded cache ignores them. */
-const CALL_OPTIONS = ['timeoutMs', 'level', 'retryWrites', 'nearCache'];
+export const CALL_OPTIONS = ['timeoutMs', 'level', 'retryWrites', 'nearCache', 'signal'];
 const NO_OPTIONS = optionNames<object>({}, CALL_OPTIONS);
 /** The options of an unconditional write. */
 export const EXPIRY_OPTIONS = optionNames<Expiry>({ ttl: true, expiresAt: true }, CALL_OPTIONS);

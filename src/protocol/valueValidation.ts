@@ -124,6 +124,7 @@ class Traversal {
     if (this.#ancestors.push(value) > MAX_VALUE_DEPTH) {
       throw new RangeError(`it is nested more than ${MAX_VALUE_DEPTH} levels deep`);
     }
+    checkSymbolKeys(value);
     const copy = Array.isArray(value) ? this.#copyArray(value) : this.#copyInstance(value);
     this.#ancestors.pop();
     return copy;
@@ -147,12 +148,16 @@ class Traversal {
   #copyArray(array: readonly unknown[]): unknown[] {
     const { length } = array;
     const copy: unknown[] = [];
+    let holes = 0;
     for (let index = 0; index < length; index++) {
-      if (length > MAX_SPARSE_LENGTH && !(index in array)) {
+      if (!(index in array)) holes++;
+      if (holes > 0 && length > MAX_SPARSE_LENGTH) {
         throw new RangeError(`it is a sparse array of length ${length}; use a Map`);
       }
       copy.push(this.#copyProperty(array, index));
     }
+    // `Object.keys` would make a string of every index.
+    if (Object.values(array).length > length - holes) refuseProperties(array, length - holes);
     return copy;
   }
 
@@ -160,6 +165,7 @@ class Traversal {
     const name = classOf(value);
     if (name === 'Object') return this.#copyObject(value);
     const tag = tagOf(value);
+    if (name === tag && Object.keys(value).length > 0) refuseProperties(value, 0);
     // Subclasses count too, because the fake timers of Vitest and Jest replace `Date` with one.
     if (tag === 'Date') return new Date((value as Date).getTime());
     // A class of the application may share a name with a built-in one, or extend it.
@@ -202,6 +208,23 @@ class Traversal {
         this.#copyAt({ of: 'values', index }, value),
       ]),
     );
+  }
+}
+
+/** For a built-in object with properties of its own, which follow its `elements`. */
+function refuseProperties(value: object, elements: number): never {
+  const name = JSON.stringify(Object.keys(value)[elements]);
+  throw new TypeError(
+    `its property ${name} would be lost; store the ${tagOf(value)} and the property in an object`,
+  );
+}
+
+/** A method, such as one for `util.inspect`, is no data, and neither is a hidden property. */
+function checkSymbolKeys(value: object): void {
+  for (const key of Object.getOwnPropertySymbols(value)) {
+    const { enumerable, value: field } = Object.getOwnPropertyDescriptor(value, key) ?? {};
+    if (enumerable && typeof field !== 'function')
+      throw new TypeError(`its property ${String(key)} would be lost, because its key is a symbol`);
   }
 }
 

@@ -252,6 +252,8 @@ export const WALK_PUTS = 3;
 export const FLAG_KEEP_TTL = 1 << 10;
 /** The same bit in a GET: return the absolute expiry along with the remaining TTL. */
 export const FLAG_WITH_EXPIRY = FLAG_KEEP_TTL;
+/** GET of a token, as its only flag: CURSOR is for how many ms the tag has not been invalidated. */
+export const FLAG_WITH_AGE = FLAG_KEEP_TTL;
 /** Modifier: return the previous value. */
 export const FLAG_RETURN_OLD = 1 << 11;
 /** The same bit in a MERGE: the value is that of an edit record. */
@@ -264,6 +266,8 @@ export const FLAG_WITH_META = 1 << 12;
 export const FLAG_TOMBSTONE = 1 << 13;
 /** The same bit in a GET: neither a hit nor a miss, and no access for eviction. */
 export const FLAG_INSPECT = FLAG_TOMBSTONE;
+/** SCAN: also lists the keys that have a lease. */
+export const FLAG_WITH_LEASES = FLAG_TOMBSTONE;
 /** Modifier: omit the value from the response. In a PUT_SIBLING: the sibling is a delete. */
 export const FLAG_NO_VALUE = 1 << 14;
 /** The same bit in a SCAN. */

@@ -5,6 +5,7 @@ import { markdownTable, tablesOf, withTables } from '../../bench/tables/page.js'
 import { packageFile } from '../../src/base/packageRoot.js';
 import { EXIT } from '../../src/cli/exitCodes.js';
 import { Client } from '../../src/client/client.js';
+import { Keyspace, Namespace } from '../../src/client/keyspace.js';
 import { SETTING_NAMES, type SettingName } from '../../src/config/settings.js';
 import { STATUS, STATUSES } from '../../src/protocol/status.js';
 import { describeCommands } from '../../src/redis/port/admin/introspectionCommands.js';
@@ -96,8 +97,10 @@ describe('the client guide', () => {
   const page = 'docs/guides/client.md';
 
   it('lists every method', () => {
-    const methods = Object.getOwnPropertyNames(Client.prototype);
-    expect(undocumented(page, methods)).toEqual(['constructor']);
+    const methods = [Client, Keyspace, Namespace].flatMap(({ prototype }) =>
+      Object.getOwnPropertyNames(prototype),
+    );
+    expect(new Set(undocumented(page, methods))).toEqual(new Set(['constructor']));
   });
 
   it.each(['src/client/options.ts', 'src/client/client.ts', 'src/protocol/apiTypes.ts'])(

@@ -1,7 +1,7 @@
 /** The sources of `orlop warm`: a running cluster, or a backup. */
 
 import { databaseOf, nameOf, storedKey } from '../../base/databases.js';
-import { rethrowTagError } from '../../client/tags.js';
+import { rethrowTagError } from '../../client/caching/tags.js';
 import { BackupReader } from '../../persistence/backup/backupReader.js';
 import type { RecordCursor } from '../../persistence/format/record.js';
 import { copyBytes } from '../../protocol/bytes.js';

@@ -18,7 +18,11 @@ export interface CallRouter {
     intent: Intent,
     tried: readonly Peer[],
     slot?: number,
+    database?: number,
   ): Peer | undefined;
+  firstOwner(key: Key, intent: Intent, database?: number): Peer | undefined;
+  /** Whether a call that has waited `waitedMs` for `master` should give it up. */
+  hasLost(master: Peer, waitedMs: number): boolean;
   /** Makes `pick` prefer `peer` for a strong key for some time. */
   rememberLeader(key: Key, peer: Peer): void;
   /** Queues a call until a node becomes available. */

@@ -84,6 +84,10 @@ class SubBatch implements Call {
     return this.#finished || this.#routedBatch.call.done;
   }
 
+  keys(): readonly Key[] {
+    return this.#routedBatch.call.keys();
+  }
+
   writeTo(outlet: RequestSink): boolean {
     const end = Math.min(this.#indexes.length, this.#next + BATCH_SLICE);
     while (this.#next < end && outlet.hasCapacity() && !this.done) {
@@ -227,7 +231,13 @@ export class RoutedBatch {
 
   #peerOf(index: number, tried: readonly Peer[]): Peer | undefined {
     const { keys, readOnly } = this.#batch;
-    return this.#router.pick(keys[index], readOnly ? 'read' : 'write', tried, this.#slots?.[index]);
+    return this.#router.pick(
+      keys[index],
+      readOnly ? 'read' : 'write',
+      tried,
+      this.#slots?.[index],
+      this.call.policy.database,
+    );
   }
 
   /** A read also stays behind a waiting write of its key, but only until it would be hedged. */

@@ -78,8 +78,22 @@ class Attempt implements Call {
     return this.#routedCall.call.failFast;
   }
 
+  keys(): readonly Key[] | undefined {
+    return this.#routedCall.call.keys();
+  }
+
+  /** Its call was aborted, or settled by another attempt, before this one was sent. */
+  onDiscard(): void {
+    if (this.#finished || this.sent) return;
+    this.#finished = true;
+    this.#routedCall.endPending();
+  }
+
   writeTo(outlet: RequestSink): boolean {
-    if (this.done) return true;
+    if (this.done) {
+      this.onDiscard();
+      return true;
+    }
     if (!outlet.hasCapacity()) return false;
     outlet.put(this, 0, this.#routedCall.request);
     this.sent = true;
@@ -97,7 +111,10 @@ class Attempt implements Call {
   }
 
   fail(error: OrlopError): void {
-    if (this.done) return;
+    if (this.done) {
+      this.onDiscard();
+      return;
+    }
     this.#finished = true;
     if (!this.sent) this.#routedCall.endPending();
     this.#routedCall.onFailure(this, error);
@@ -107,6 +124,7 @@ class Attempt implements Call {
     const routedCall = this.#routedCall;
     const { hedgeMs } = routedCall;
     const stuck = silentMs >= hedgeMs;
+    routedCall.checkMaster(nowMs);
     if (this.sent) {
       if (this.#hedged || nowMs - this.#startMs < hedgeMs) return;
       if (routedCall.mayHedge(stuck)) this.#hedged = routedCall.hedge(nowMs);
@@ -124,6 +142,8 @@ export class RoutedCall implements ParkedCall {
   readonly sequence: number;
   /** The hash slot, for a write that keeps its order. It has one attempt at a time. */
   readonly #slot: number | undefined;
+  /** The key's master when the call began, for `onMasterLost`. */
+  readonly #master: Peer | undefined;
   readonly #router: CallRouter;
   readonly #tried: Peer[] = [];
   /** An array, because a set costs more, and most calls have one attempt. */
@@ -142,6 +162,8 @@ export class RoutedCall implements ParkedCall {
     call.copyArguments();
     this.sequence = router.order.nextSequence();
     this.#slot = isOrderedWrite(request) ? slotOfKey(this.#key) : undefined;
+    const { onMasterLost, database } = call.policy;
+    this.#master = onMasterLost && router.firstOwner(this.#key, 'write', database);
   }
 
   get #key(): Key {
@@ -185,7 +207,14 @@ export class RoutedCall implements ParkedCall {
   #nextPeer(): Peer | undefined {
     const { key, opcode, namespace } = this.request;
     const intent = namespace === NAMESPACE_STRONG ? 'strong' : isRead(opcode) ? 'read' : 'write';
-    const peer = this.#router.pick(key, this.call.policy.intent ?? intent, this.#tried, this.#slot);
+    const { policy } = this.call;
+    const peer = this.#router.pick(
+      key,
+      policy.intent ?? intent,
+      this.#tried,
+      this.#slot,
+      policy.database,
+    );
     if (!this.call.failFast || peer === undefined) return peer;
     return peer.rank < RANK.reconnecting ? peer : undefined;
   }
@@ -214,6 +243,13 @@ export class RoutedCall implements ParkedCall {
     }
     this.#tried.length = 0;
     this.#router.park(this);
+  }
+
+  checkMaster(nowMs: number): void {
+    const { policy, deadlineMs, timeoutMs } = this.call;
+    if (this.#master === undefined) return;
+    const waitedMs = nowMs - (deadlineMs - timeoutMs);
+    if (this.#router.hasLost(this.#master, waitedMs)) policy.onMasterLost?.();
   }
 
   /** Whether the request may be sent to a second node while it is in flight on the first. */

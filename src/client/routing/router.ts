@@ -35,7 +35,7 @@ import { Peer, type PeerOwner, RANK } from './peer.js';
 import { type ParkedCall, RetryQueue } from './retryQueue.js';
 import { RoutedBatch } from './routedBatch.js';
 import { RoutedCall } from './routedCall.js';
-import { type Intent, RoutingTable } from './routingTable.js';
+import { type Intent, RoutingTable, slotOfKey } from './routingTable.js';
 import { readTopology, WATCH_TOPOLOGY_ID, watchTopologyRequest } from './topologyWatch.js';
 import { WriteOrder } from './writeOrder.js';
 
@@ -58,6 +58,8 @@ export class Router implements CallRouter, PeerOwner {
   readonly #clock: Clock;
   readonly #emit: EventListener;
   readonly #routingTable: RoutingTable;
+  /** Those of the other databases that views use, by number. */
+  readonly #otherTables: RoutingTable[] = [];
   readonly #retryQueue: RetryQueue;
   readonly #compressor: Compressor | undefined;
   readonly #peers = new Map<string, Peer>();
@@ -187,12 +189,20 @@ export class Router implements CallRouter, PeerOwner {
     key: Key | undefined,
     intent: Intent,
     tried: readonly Peer[],
-    slot?: number,
+    knownSlot?: number,
+    database?: number,
   ): Peer | undefined {
     // Open connections accept no more calls, and one opened now would leak.
     if (this.closed) return undefined;
     if (intent === 'strong') this.#routingTable.expireLeaders(this.nowMs());
-    const route = key === undefined ? [] : this.#routingTable.routeOf(key, intent, slot);
+    let slot = knownSlot;
+    if (intent === 'read' && key !== undefined && this.order.hasPending) {
+      slot = slotOfKey(key);
+      // On another node, the read could pass a write of its key.
+      const writer = this.order.pendingPeerOf(slot);
+      if (writer?.rank === RANK.ready && !tried.includes(writer)) return writer;
+    }
+    const route = key === undefined ? [] : this.#tableOf(database).routeOf(key, intent, slot);
     let best: Peer | undefined;
     let bestRank: number = RANK.down;
     for (const { id } of route) {
@@ -213,21 +223,37 @@ export class Router implements CallRouter, PeerOwner {
     return this.#anyPeer(RANK.connecting, tried) ?? best;
   }
 
+  #tableOf(database = this.context.database): RoutingTable {
+    if (database === this.context.database) return this.#routingTable;
+    this.#otherTables[database] ??= new RoutingTable(this.context.zone, database);
+    const table = this.#otherTables[database];
+    const { topology } = this.#routingTable;
+    if (topology !== undefined && table.topology !== topology) table.update(topology);
+    return table;
+  }
+
   rememberLeader(key: Key, { id }: Peer): void {
     if (id !== undefined) this.#routingTable.rememberLeader(key, id, this.nowMs());
   }
 
   /** The node that `pick` prefers for `key`, whatever its health. Throws for a lone surrogate. */
-  firstOwner(key: Key, intent: Intent): Peer | undefined {
-    return this.#single ?? this.#peers.get(this.#routingTable.routeOf(key, intent)[0]?.id ?? '');
+  firstOwner(key: Key, intent: Intent, database?: number): Peer | undefined {
+    return (
+      this.#single ?? this.#peers.get(this.#tableOf(database).routeOf(key, intent)[0]?.id ?? '')
+    );
   }
 
   /**
-   * Whether `master` is silent or down, and `waitedMs` was enough for another node to reach it, in
-   * case only this client cannot.
+   * A master that is only silent may be busy with a script, so it counts as alive until the cluster
+   * demotes it. One that is disconnected counts as lost once `waitedMs` was enough for another node
+   * to reach it, in case only this client cannot.
    */
   hasLost(master: Peer, waitedMs: number): boolean {
     if (master.rank < RANK.silent) return false;
+    const isDemoted = this.#routingTable.members.some(
+      ({ id, demoted }) => demoted && id === master.id,
+    );
+    if (!master.failed && !isDemoted) return false;
     const roundTripMs = Math.max(...this.#allPeers().map((peer) => peer.roundTripMs));
     return waitedMs >= this.context.hedgeMs / 4 + 2 * roundTripMs;
   }
@@ -254,8 +280,10 @@ export class Router implements CallRouter, PeerOwner {
   }
 
   /** The node that reports `key` in a scan: its first owner that is not in `failed`. */
-  scanOwnerOf(key: Uint8Array, failed: ReadonlySet<string>): string | undefined {
-    return this.#routingTable.routeOf(key, 'list').find(({ id }) => !failed.has(id))?.id;
+  scanOwnerOf(key: Uint8Array, failed: ReadonlySet<string>, database: number): string | undefined {
+    return this.#tableOf(database)
+      .routeOf(key, 'list')
+      .find(({ id }) => !failed.has(id))?.id;
   }
 
   /** Whether every key still has an in-sync owner that is not in `failed`. */

@@ -9,25 +9,25 @@ import type { Peer } from './peer.js';
 import type { Router } from './router.js';
 
 /** Fetches one page from a node; `cursor` is undefined for the first page. */
-export type FetchPage<K> = (
+export type FetchPage = (
   peer: Peer,
   cursor: bigint | undefined,
   failFast?: boolean,
-) => Promise<ScanPage<K>>;
+) => Promise<ScanPage<Uint8Array>>;
 
 /**
  * Yields all pages of one node. A cursor is valid for only one run of the node, so the scan starts
  * over after a restart. The run id is checked after the response, because the request may have been
  * queued across the restart.
  */
-async function* pagesOf<K>(
+async function* pagesOf(
   peer: Peer,
-  fetchPage: FetchPage<K>,
-): AsyncGenerator<K[], void, undefined> {
+  fetchPage: FetchPage,
+): AsyncGenerator<Uint8Array[], void, undefined> {
   let cursor: bigint | undefined;
   let runId: string | undefined;
   do {
-    const page: ScanPage<K> = await fetchPage(peer, cursor);
+    const page: ScanPage<Uint8Array> = await fetchPage(peer, cursor);
     const cursorValid = cursor === undefined || peer.runId === runId;
     runId = peer.runId;
     cursor = cursorValid ? page.cursor : undefined;
@@ -45,7 +45,7 @@ interface NodeResult {
 /** Scans several nodes concurrently, yielding pages as they arrive. */
 async function* allPages(
   nodes: readonly (readonly [string, Peer])[],
-  fetchPage: FetchPage<Uint8Array>,
+  fetchPage: FetchPage,
 ): AsyncGenerator<NodeResult, void, undefined> {
   const pending = new Map<string, Promise<NodeResult>>();
   const fetchNext = (id: string, pages: AsyncGenerator<Uint8Array[], void, undefined>): void => {
@@ -71,7 +71,7 @@ function unreachableOwners(router: Router): Set<string> {
 }
 
 /** Waits for a node that cannot be connected to only if the others do not have all its keys. */
-function withoutNeedlessWait<K>(router: Router, fetchPage: FetchPage<K>): FetchPage<K> {
+function withoutNeedlessWait(router: Router, fetchPage: FetchPage): FetchPage {
   return (peer, cursor) => {
     if (peer.up) return fetchPage(peer, cursor);
     return fetchPage(peer, cursor, true).catch((error) => {
@@ -86,7 +86,7 @@ function withoutNeedlessWait<K>(router: Router, fetchPage: FetchPage<K>): FetchP
  * failed. Later rounds yield only keys whose responsible node has failed since the round before.
  * Throws if some keys may have no reachable owner.
  */
-async function* scanOwners(router: Router, fetchPage: FetchPage<Uint8Array>) {
+async function* scanOwners(router: Router, fetchPage: FetchPage, database: number) {
   // Avoids waiting for nodes that are known to be unreachable, if others have their keys.
   const failed = unreachableOwners(router);
   if (!router.canTolerate(failed)) failed.clear();
@@ -95,7 +95,8 @@ async function* scanOwners(router: Router, fetchPage: FetchPage<Uint8Array>) {
   do {
     const skipped = new Set(failed);
     const isMissing = (key: Uint8Array): boolean =>
-      skippedBefore === undefined || skipped.has(router.scanOwnerOf(key, skippedBefore) ?? '');
+      skippedBefore === undefined ||
+      skipped.has(router.scanOwnerOf(key, skippedBefore, database) ?? '');
     const nodes = router.owners().filter(([id]) => !skipped.has(id));
     if (nodes.length === 0) throw lastError;
     for await (const { id, keys = [], error } of allPages(nodes, fetchPage)) {
@@ -104,39 +105,36 @@ async function* scanOwners(router: Router, fetchPage: FetchPage<Uint8Array>) {
         failed.add(id);
         if (!router.canTolerate(failed)) throw error;
       }
-      for (const key of keys)
-        if (router.scanOwnerOf(key, skipped) === id && isMissing(key)) yield key;
+      yield keys.filter(
+        (key) => router.scanOwnerOf(key, skipped, database) === id && isMissing(key),
+      );
     }
     skippedBefore = skipped;
   } while (failed.size > skippedBefore.size);
 }
 
-export interface ScanDeps<K> {
-  /** Fetches a page from a standalone node. */
-  readonly fetchDecoded: FetchPage<K>;
-  /** Fetches a page as bytes, which are needed to compute each key's owner. */
-  readonly fetchRaw: FetchPage<Uint8Array>;
-  readonly keyOf: (key: Uint8Array) => K;
+export interface ScanDeps {
+  readonly fetchPage: FetchPage;
+  readonly database: number;
   /** Resolves once the client has found out if it is talking to a cluster. */
   readonly discover: () => Promise<unknown>;
 }
 
-/** Yields all keys of the cluster, or of the standalone node. */
-export async function* scanCluster<K>(
+/** Yields all keys of the cluster, or of the standalone node, in pages. */
+export async function* scanCluster(
   router: Router,
-  { fetchDecoded, fetchRaw, keyOf, discover }: ScanDeps<K>,
-): AsyncGenerator<K, void, undefined> {
+  { fetchPage, database, discover }: ScanDeps,
+): AsyncGenerator<Uint8Array[], void, undefined> {
   if (!router.discovered) await discover();
   const { single } = router;
   if (single !== undefined) {
-    for await (const keys of pagesOf(single, fetchDecoded)) yield* keys;
+    yield* pagesOf(single, fetchPage);
     // If the node has since joined a cluster, keys may have migrated to other nodes.
     if (router.single === single) return;
   }
   for (;;) {
     const { topology } = router;
-    for await (const key of scanOwners(router, withoutNeedlessWait(router, fetchRaw)))
-      yield keyOf(key);
+    yield* scanOwners(router, withoutNeedlessWait(router, fetchPage), database);
     if (router.topology === topology) return;
   }
 }

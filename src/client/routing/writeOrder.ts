@@ -12,8 +12,8 @@
 import { SLOTS } from '../../base/slot.js';
 import type { Key } from '../../protocol/apiTypes.js';
 import { UnavailableError } from '../../protocol/errors.js';
+import { mapKeyOf } from '../../protocol/mapKey.js';
 import { STATUS } from '../../protocol/status.js';
-import { mapKeyOf } from '../mapKey.js';
 import type { Peer } from './peer.js';
 import { canFailOverOnStatus } from './retryPolicy.js';
 
@@ -26,6 +26,7 @@ export interface WaitingWrite {
 
 export class WriteOrder {
   #sequence = 0;
+  #pendingCount = 0;
   /** By slot: how many writes are pending, and on which node. Allocated at the first write. */
   #pending: { readonly counts: Uint32Array; readonly peers: (Peer | undefined)[] } | undefined;
   /** By `mapKeyOf`, in the order of their sequence numbers. */
@@ -42,6 +43,15 @@ export class WriteOrder {
     return (this.#waiting.get(mapKeyOf(key))?.[0]?.sequence ?? sequence) < sequence;
   }
 
+  get hasPending(): boolean {
+    return this.#pendingCount > 0;
+  }
+
+  /** The node on which the writes of the slot are pending, if any are. */
+  pendingPeerOf(slot: number): Peer | undefined {
+    return this.#pending?.counts[slot] ? this.#pending.peers[slot] : undefined;
+  }
+
   /** Whether a write of the slot is pending on a node other than `peer`. */
   isPendingElsewhere(slot: number, peer: Peer): boolean {
     const pending = this.#pending;
@@ -53,18 +63,24 @@ export class WriteOrder {
     this.#pending ??= { counts: new Uint32Array(SLOTS), peers: new Array(SLOTS) };
     (this.#pending.counts[slot] as number)++;
     this.#pending.peers[slot] = peer;
+    this.#pendingCount++;
   }
 
   endPending(slot: number): void {
-    if (this.#pending !== undefined) (this.#pending.counts[slot] as number)--;
+    if (!this.#pending?.counts[slot]) return;
+    (this.#pending.counts[slot] as number)--;
+    this.#pendingCount--;
   }
 
   /** An interrupted call may have left a wrong count, which would block its slot for ever. */
   resetIdlePeers(): void {
     if (this.#pending === undefined) return;
     const { counts, peers } = this.#pending;
-    for (let slot = 0; slot < SLOTS; slot++)
+    this.#pendingCount = 0;
+    for (let slot = 0; slot < SLOTS; slot++) {
       if (counts[slot] !== 0 && !peers[slot]?.busy) counts[slot] = 0;
+      this.#pendingCount += counts[slot] as number;
+    }
   }
 
   /** A node can refuse one write and run the next. The first must then not be tried again. */

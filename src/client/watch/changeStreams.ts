@@ -49,12 +49,14 @@ export class ChangeStreams {
    * then whenever the key may have changed. If the node is down or refuses, `wake` is not called,
    * so the caller needs a timer too. Returns the function that ends the watch.
    */
-  watchKey(key: Key, wake: () => void): () => void {
+  watchKey(key: Key, wake: () => void, database?: number): () => void {
     const router = this.#router;
-    const stream = this.streamOf(router.single ?? router.pick(key, 'write', []));
+    const stream = this.streamOf(
+      router.single ?? router.pick(key, 'write', [], undefined, database),
+    );
     const notify = (): void => wake();
     const listener = { onReady: notify, onChange: notify, onReset: notify, onError: ignore };
-    return stream?.watch({ key }, listener) ?? ignore;
+    return stream?.watch({ key, database }, listener) ?? ignore;
   }
 
   #update(): void {

@@ -52,12 +52,15 @@ export interface ChangeListener {
   onDisconnected?(error: OrlopError): void;
 }
 
-/** The keys that start with `prefix`, or one key. */
-export type WatchTarget = { readonly prefix: Key } | { readonly key: Key };
+/** The keys that start with `prefix`, or one key. The default database is the client's. */
+export type WatchTarget = ({ readonly prefix: Key } | { readonly key: Key }) & {
+  readonly database?: number | undefined;
+};
 
 /** The node knows one filter for all of its listeners. */
 interface Filter {
   readonly flags: number;
+  readonly database: number;
   readonly key: Uint8Array;
   /** Whether each listener is ready. */
   readonly listeners: Map<ChangeListener, boolean>;
@@ -83,6 +86,8 @@ function readWatched(response: ResponseReader): void {
         "node's table of watches has room. Close some, or watch a common prefix",
     );
 }
+
+const nameOf = (database: number, key: Uint8Array): string => `${database} ${toLatin1(key)}`;
 
 export class NodeChangeStream {
   /**
@@ -129,9 +134,10 @@ export class NodeChangeStream {
     const [flags, given] = 'key' in target ? [FLAG_EXACT, target.key] : [0, target.prefix];
     const key = Uint8Array.from(typeof given === 'string' ? textBytes(given) : given);
     const filters = flags === FLAG_EXACT ? this.#keys : this.#prefixes;
-    const name = toLatin1(key);
+    const { database = this.#context.database } = target;
+    const name = nameOf(database, key);
     const known = filters.get(name);
-    const filter = known ?? { flags, key, listeners: new Map(), isAccepted: false };
+    const filter = known ?? { flags, database, key, listeners: new Map(), isAccepted: false };
     filters.set(name, filter);
     filter.listeners.set(listener, false);
     if (this.#dispatcher === undefined) this.#connect();
@@ -219,11 +225,11 @@ export class NodeChangeStream {
   }
 
   /** A reconnect sends every filter again, so a failed request is not queued for it. */
-  #submit(opcode: number, { flags, key }: Filter): Promise<void> {
+  #submit(opcode: number, { flags, database, key }: Filter): Promise<void> {
     const dispatcher = this.#dispatcher;
     if (dispatcher === undefined) return Promise.reject(new DisconnectedError('not connected'));
     const nowMs = this.#context.clock.monotonicMs();
-    const request = { id: 0, opcode, flags, key };
+    const request = { id: 0, opcode, flags, database, key };
     return submitRequest(
       dispatcher,
       request,
@@ -258,8 +264,8 @@ export class NodeChangeStream {
     }
   }
 
-  #fail({ flags, key, listeners }: Filter, error: unknown): void {
-    (flags === FLAG_EXACT ? this.#keys : this.#prefixes).delete(toLatin1(key));
+  #fail({ flags, database, key, listeners }: Filter, error: unknown): void {
+    (flags === FLAG_EXACT ? this.#keys : this.#prefixes).delete(nameOf(database, key));
     const failed = [...listeners.keys()];
     listeners.clear();
     for (const listener of failed) listener.onError(error);
@@ -312,15 +318,18 @@ export class NodeChangeStream {
   }
 
   #dispatch(change: ChangeReader): void {
-    // All filters of a client are in its database.
+    // A reset, and a clear of all databases, have no key.
+    const database = change.keyAt === change.end ? undefined : change.database();
     change.skipDatabase();
     if (change.kind === CHANGE_CLEAR || change.kind === CHANGE_RESET) {
-      for (const filter of this.#filters()) notify(filter, change);
+      for (const filter of this.#filters())
+        if (database === undefined || filter.database === database) notify(filter, change);
       return;
     }
     for (const filter of this.#prefixes.values())
-      if (change.keyStartsWith(filter.key)) notify(filter, change);
-    const exact = this.#keys.size > 0 ? this.#keys.get(toLatin1(change.key())) : undefined;
+      if (filter.database === database && change.keyStartsWith(filter.key)) notify(filter, change);
+    const exact =
+      this.#keys.size > 0 ? this.#keys.get(nameOf(database ?? 0, change.key())) : undefined;
     if (exact !== undefined) notify(exact, change);
   }
 }

@@ -4,12 +4,13 @@
  * so none is lost with one node, and the copies are recognized by key and version.
  */
 
+import { onAbort } from '../../base/abort.js';
 import { Fifo } from '../../base/fifo.js';
 import { ignore } from '../../base/ignore.js';
 import { withResolvers } from '../../base/promises.js';
 import type { Timer, Timers } from '../../base/timers.js';
 import type { Key } from '../../protocol/apiTypes.js';
-import { checkOptions, optionNames } from '../../protocol/arguments.js';
+import { checkOptions, optionNames, signalOf } from '../../protocol/arguments.js';
 import { CHANGE_CLEAR, CHANGE_SET, type ChangeReader } from '../../protocol/changes.js';
 import {
   ClosedError,
@@ -41,6 +42,8 @@ export type WatchEvent =
 export interface WatchOptions {
   /** How long the watch may take to begin, in milliseconds. Default: the client's `timeoutMs`. */
   readonly timeoutMs?: number | undefined;
+  /** Ends the watch. Its loop, and `ready` if it is pending, reject with the signal's reason. */
+  readonly signal?: AbortSignal | undefined;
 }
 
 export interface WatcherDeps extends Pick<Settings, 'timeoutMs' | 'mayCredentialsChange'> {
@@ -58,7 +61,7 @@ interface NodeWatch {
 
 type Result = IteratorResult<WatchEvent, undefined>;
 
-const OPTIONS = optionNames<WatchOptions>({ timeoutMs: true });
+const OPTIONS = optionNames<WatchOptions>({ timeoutMs: true, signal: true });
 /** The approximate memory of an event besides its key. */
 const OVERHEAD_BYTES = 64;
 const MAX_QUEUE_BYTES = 16 * 1024 * 1024;
@@ -93,6 +96,7 @@ export class Watcher implements AsyncIterableIterator<WatchEvent, undefined>, As
   readonly #ready = withResolvers<void>();
   #timer: Timer | undefined;
   #stopUpdates: () => void = ignore;
+  #stopAbort: (() => void) | undefined;
 
   constructor(deps: WatcherDeps, prefix: Key, options: WatchOptions | undefined) {
     this.#deps = deps;
@@ -101,6 +105,13 @@ export class Watcher implements AsyncIterableIterator<WatchEvent, undefined>, As
     try {
       checkOptions(options, OPTIONS);
       const timeoutMs = checkPositive('timeoutMs', options?.timeoutMs ?? deps.timeoutMs);
+      const signal = signalOf(options);
+      this.#stopAbort =
+        signal &&
+        onAbort(signal, () => {
+          this.#discardEvents();
+          this.#end(signal.reason);
+        });
       this.#start(prefixBytes(prefix), timeoutMs);
     } catch (error) {
       this.#end(error);
@@ -235,6 +246,7 @@ export class Watcher implements AsyncIterableIterator<WatchEvent, undefined>, As
     this.#ready.reject(error ?? new ClosedError('the watch was closed before it began'));
     this.#timer?.cancel();
     this.#stopUpdates();
+    this.#stopAbort?.();
     for (const { stop } of this.#nodes.values()) stop();
     for (const reader of this.#readers.takeAll()) reader(this.next());
   }

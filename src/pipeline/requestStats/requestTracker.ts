@@ -261,7 +261,9 @@ export class RequestTracker implements InboxClient {
   #sample(series: Series, weight: number): void {
     const { key, opcode } = request;
     const isKey = commandOf(opcode)?.key === 'required' && !request.isInspection;
-    if (key !== undefined && isKey)
+    // A tag is read with each of its entries, so tags would crowd out the application's keys.
+    const isToken = opcode === OP_GET && request.encoding === TYPE_TAGGED && request.hasTagKey;
+    if (key !== undefined && isKey && !isToken)
       this.#recorder.hotKeys.add(key, series.access === 'write', weight);
   }
 

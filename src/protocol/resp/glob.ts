@@ -1,5 +1,6 @@
 /** Redis' glob patterns, as in KEYS, SCAN and PSUBSCRIBE: `*`, `?`, `[a-c]`, `[^a]` and `\`. */
 import { COST, chargeWork } from '../../base/workBudget.js';
+import { toLatin1 } from '../text.js';
 import { ReplyError } from './reply.js';
 
 export const MAX_PATTERN_BYTES = 1024;
@@ -20,9 +21,9 @@ function checkPattern(pattern: Uint8Array | undefined): void {
 }
 
 /** The start of a pattern that matches only itself, as far as it is printable ASCII. */
-export function literalPrefixOf(pattern: Buffer | undefined): string {
+export function literalPrefixOf(pattern: Uint8Array | undefined): string {
   checkPattern(pattern);
-  return (pattern?.toString('latin1') ?? '').split(/[*?[\\]|[^ -~]/, 1)[0] ?? '';
+  return (pattern === undefined ? '' : toLatin1(pattern)).split(/[*?[\\]|[^ -~]/, 1)[0] ?? '';
 }
 
 /**

@@ -112,7 +112,8 @@ export class SampleReader {
   takeCount(outcome: 'hits' | 'misses'): number {
     let total = 0;
     for (const word of this.#counterWords[outcome]) total += Atomics.load(this.#words, word);
-    const count = (total - this.#counted[outcome]) >>> 0;
+    // The words wrap, and a hit on an invalid tagged entry is taken back.
+    const count = (total - this.#counted[outcome]) | 0;
     this.#counted[outcome] = total;
     return count;
   }

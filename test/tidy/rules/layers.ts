@@ -25,7 +25,7 @@ const LAYERS: readonly (readonly string[])[] = [
   ['src/base'],
   ['src/config'],
   ['src/protocol'],
-  ['src/sockets'],
+  ['src/loading', 'src/sockets'],
   ['src/security', 'src/prompt'],
   ['src/store'],
   ['src/embedded', 'src/persistence/disk', 'src/topology'],
@@ -66,10 +66,11 @@ const LAYERS: readonly (readonly string[])[] = [
 
 /** Applications load these without the server, so they may use only the listed folders. */
 const LIBRARY_IMPORTS: Readonly<Record<string, RegExp>> = {
-  'src/adapters': /^src\/(base|protocol|client)$/,
-  'src/client': /^src\/(base|config|protocol|sockets|topology)$/,
+  'src/adapters': /^src\/(base|protocol|loading|client)$/,
+  'src/client': /^src\/(base|config|protocol|loading|sockets|topology)$/,
   'src/console': /^src\/(base|protocol|prompt)$/,
-  'src/embedded': /^src\/(base|config|protocol|store)$/,
+  'src/embedded': /^src\/(base|config|protocol|loading|store)$/,
+  'src/loading': /^src\/(base|protocol)$/,
 };
 
 const RANKS = new Map(LAYERS.flatMap((layer, rank) => layer.map((folder) => [folder, rank])));

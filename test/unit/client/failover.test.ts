@@ -145,12 +145,15 @@ test('a client whose only connection is silent opens another, to hear of a death
 });
 
 describe('the loader of getOrSet', () => {
-  test('starts within half a second if the master goes silent before the lease', async () => {
-    const { env, client, key, take, respond } = await setUp();
+  test('waits for a silent master, which may be busy, until that is declared dead', async () => {
+    const { env, client, key, take, respond, demote } = await setUp();
     const result = track(client.getOrSet(key, () => 'loaded'));
     await env.tick();
     respond('b', take('b')[0], STATUS.NOT_FOUND);
-    await env.advance(300);
+    await env.advance(1200);
+    expect(result.state).toBe('pending');
+    demote('b');
+    await env.advance(50);
     expect(result.value).toBe('loaded');
     // The node was only slow, and other clients must not wait for a lease that is never filled.
     respond('b', take('b')[0], STATUS.OK, LEASE);
@@ -162,7 +165,7 @@ describe('the loader of getOrSet', () => {
     ['the lease', false],
     ['the token of a tag', true],
   ])('does so if another node holds the request for %s', async (_, isTagged) => {
-    const { env, nodes, client, key, take, respond } = await setUp();
+    const { env, nodes, client, key, take, respond, demote } = await setUp();
     const tag = Array.from({ length: 20 }, (_, n) => `tag${n}`).find(
       (it) => nodes.ownersOf(TAG_KEY_PREFIX + it)[0] === 'b',
     );
@@ -181,7 +184,10 @@ describe('the loader of getOrSet', () => {
         }
       }
     }
-    await env.tick();
+    expect(result.state).toBe('pending');
+    demote('b');
+    // The release of the key's own lease gets no response here.
+    await env.advance(50).then(() => env.advance(250));
     expect([held.length, result.value]).toEqual([1, 'loaded']);
   });
 

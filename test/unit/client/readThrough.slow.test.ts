@@ -2,7 +2,7 @@
 import { randomBytes } from 'node:crypto';
 import { describe, expect, test } from 'vitest';
 import type { Client } from '../../../src/client/client.js';
-import type { GetOrSetOptions, Loader } from '../../../src/client/getOrSetOptions.js';
+import type { GetOrSetOptions, Loader } from '../../../src/client/index.js';
 import { isWatch } from '../../../src/protocol/commands.js';
 import { STATUS } from '../../../src/protocol/status.js';
 import { OP_HELLO, REQUEST_OPCODE_AT } from '../../../src/protocol/wire.js';

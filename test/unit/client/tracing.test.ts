@@ -10,7 +10,7 @@ import { FakeEnvironment, track } from './support/fakeEnvironment.js';
 /** A client whose seed is node a, and a key whose master is node b. */
 async function setUp() {
   const env = new FakeEnvironment();
-  Object.assign(env.runtime, { createTracer: (url: string) => new ChannelTracer(url, 0) });
+  Object.assign(env.runtime, { createTracer: (url: string) => new ChannelTracer(url) });
   const nodes = new FakeCluster(env, ['a', 'b'], 2);
   const client = await nodes.connect({ timeoutMs: 200 });
   const [key = ''] = nodes.keysOf('b', 1);

@@ -78,13 +78,22 @@ describe('values', () => {
   test.each<[string, unknown, unknown]>([
     ['negative zero', [-0], [0]],
     ['a hole', Object.assign([], { 1: 'b' }), [undefined, 'b']],
-    ['an array with properties', /b/.exec('ab'), ['b']],
     ['an object without a prototype', Object.assign(Object.create(null), { a: 1 }), { a: 1 }],
-    ['a symbol key', { [Symbol('s')]: 1 }, {}],
+    ['a method under a symbol', { [Symbol('s')]: () => 1 }, {}],
     ['an object with toJSON', { url: new URL('http://a/') }, { url: 'http://a/' }],
     ['the argument of toJSON', { name: { toJSON: (key: string) => key } }, { name: 'name' }],
   ])('%s is simplified as JSON does', (_, value, expected) => {
     deepStrictEqual(roundTrip(value), expected);
+  });
+
+  test.each<[string, unknown]>([
+    ['value.rows: its property "total"', { rows: Object.assign([1], { total: 70 }) }],
+    ['value: its property "total"', Object.assign([], { 1: 'b', total: 70 })],
+    ['value: its property "index"', /b/.exec('ab')],
+    ['value[0]: its property "label"', [Object.assign(new Map(), { label: 'x' })]],
+    ['value: its property Symbol(s)', { [Symbol('s')]: 1 }],
+  ])('a part that would vanish is refused: %s', (message, value) => {
+    expect(() => encodeValue(value)).toThrow(`cannot store ${message} would be lost`);
   });
 
   test('values of another realm round-trip', () => {

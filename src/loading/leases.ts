@@ -5,7 +5,7 @@
 import { ignore } from '../base/ignore.js';
 import type { Runtime } from '../base/runtime.js';
 import type { Timer } from '../base/timers.js';
-import type { Key } from '../protocol/apiTypes.js';
+import type { CallOptions, Key } from '../protocol/apiTypes.js';
 import {
   BusyError,
   DisconnectedError,
@@ -25,11 +25,13 @@ import {
 } from '../protocol/leaseRequests.js';
 import type { Request } from '../protocol/request.js';
 import { metaRequest } from '../protocol/requestBuilders.js';
+import type { ResponseReader } from '../protocol/responseReader.js';
 import { readExists } from '../protocol/results.js';
 import { TYPE_TAGGED } from '../protocol/wire.js';
-import type { CallOptions } from './options.js';
-import type { ReadResult } from './singleCall.js';
 
+type ReadResult<T> = (response: ResponseReader) => T;
+
+/** A load starts and cancels several timers, so pass `SharedTimers`. */
 export interface LeaseDeps extends Pick<Runtime, 'clock' | 'timers'> {
   /** Sends a request. It fails instead of waiting for a failed node, and `read` may run later. */
   submit<T>(request: Request, read: ReadResult<T>, options: CallOptions): Promise<T>;
@@ -37,7 +39,7 @@ export interface LeaseDeps extends Pick<Runtime, 'clock' | 'timers'> {
   store(request: Request, options: CallOptions): Promise<boolean>;
   /** Like `store`, for a renewal. It need not keep its order with other requests. */
   renew(request: Request, options: CallOptions): Promise<boolean>;
-  /** See `ChangeStreams.watchKey`. */
+  /** Calls `wake` whenever `key` may have changed. Returns the function that ends the watch. */
   watchKey(key: Key, wake: () => void): () => void;
 }
 
@@ -49,6 +51,8 @@ export interface LeaseRequest<T = unknown> {
   readonly read: ReadResult<T>;
   /** The version of a stored value that the lease may replace. */
   readonly replaces?: bigint | undefined;
+  /** Called before each wait for another holder. */
+  readonly onWait?: (() => void) | undefined;
 }
 
 /**
@@ -177,6 +181,7 @@ export async function awaitLease<T>(
       }
       const allowedMs = deadlineMs - deps.clock.monotonicMs();
       if (held !== undefined && allowedMs <= 0) return held;
+      lease.onWait?.();
       unwatch ??= deps.watchKey(lease.key, () => wake());
       const delayMs = Math.ceil(Math.min(deadline.remainingMs, allowedMs, POLL_MS));
       const timer = deps.timers.after(delayMs, wake);

@@ -1,15 +1,12 @@
 /** The options of `getOrSet`, and their validation. */
 import type { Random } from '../base/random.js';
-import type { Expiry, Key } from '../protocol/apiTypes.js';
+import { MAX_TIMER_MS } from '../base/timers.js';
+import type { CallOptions, Expiry } from '../protocol/apiTypes.js';
 import { checkOptions } from '../protocol/arguments.js';
 import { InvalidArgumentError } from '../protocol/errors.js';
 import { EXPIRY_OPTIONS, parseTtl, setRequest } from '../protocol/requestBuilders.js';
 import { checkTags } from '../protocol/taggedEntry.js';
 import { MAX_LEASE_MS, MAX_TTL_MS } from '../protocol/wire.js';
-import { type CallOptions, MAX_TIMER_MS } from './options.js';
-
-/** Computes the value of a `getOrSet`. `signal` is aborted at the `hardTimeout`. */
-export type Loader<T = unknown> = (context: { readonly signal: AbortSignal }) => T | Promise<T>;
 
 /** Options of `getOrSet`. Durations are milliseconds or strings such as `'10s'`. */
 export interface GetOrSetOptions extends Expiry, CallOptions {
@@ -33,6 +30,7 @@ export interface GetOrSetOptions extends Expiry, CallOptions {
 
 /** Validated `GetOrSetOptions`. */
 export interface LoadPolicy {
+  /** The options of its requests. The signal is not among them, since callers share these. */
   readonly call: CallOptions;
   readonly tags: readonly string[];
   readonly leaseMs: number;
@@ -43,8 +41,10 @@ export interface LoadPolicy {
   readonly revalidateMs: number;
   /** How long a value is kept after its `ttl`. */
   readonly staleMs: number;
-  /** The expiry to store a value with. */
-  readonly expiry: (random: Random) => Expiry;
+  /** Undefined for no expiry, and with `expiresAt`. */
+  readonly ttlMs: number | undefined;
+  readonly expiresAt: Expiry['expiresAt'];
+  readonly jitter: number;
 }
 
 const DEFAULT_LEASE_MS = 10_000;
@@ -70,12 +70,12 @@ function durationMs(name: string, duration: number | string, minMs: number, maxM
   throw new InvalidArgumentError(message, { cause });
 }
 
-/** Throws `InvalidArgumentError` for an invalid key or option. */
-export function loadPolicyOf(key: Key, options: GetOrSetOptions): LoadPolicy {
+/** Throws `InvalidArgumentError` for an invalid option. */
+export function loadPolicyOf(options: GetOrSetOptions): LoadPolicy {
   checkOptions(options, NAMES);
   const { ttl, expiresAt, timeoutMs, level, retryWrites, nearCache, jitter = 0 } = options;
   const { leaseTime = DEFAULT_LEASE_MS, staleWhileRevalidate = 0, staleIfError = 0 } = options;
-  setRequest(key, '', { ttl, expiresAt });
+  if (expiresAt !== undefined) setRequest('key', '', { ttl, expiresAt });
   const leaseMs = durationMs('leaseTime', leaseTime, 1, MAX_LEASE_MS);
   const ttlMs = ttl === undefined ? undefined : parseTtl(ttl);
   const maxStaleMs = MAX_TTL_MS - (ttlMs ?? 0);
@@ -93,11 +93,27 @@ export function loadPolicyOf(key: Key, options: GetOrSetOptions): LoadPolicy {
     softTimeout === undefined ? Infinity : durationMs('softTimeout', softTimeout, 1, MAX_TIMER_MS);
   if (softTimeout !== undefined && staleMs === revalidateMs)
     throw new InvalidArgumentError('softTimeout needs a staleIfError above staleWhileRevalidate');
-  const expiry = (random: Random): Expiry =>
-    ttlMs === undefined
-      ? { expiresAt }
-      : { ttl: Math.ceil(ttlMs * (1 - jitter * random.fraction())) + staleMs };
   const tags = options.tags === undefined ? [] : checkTags(options.tags);
   const call = { timeoutMs, level, retryWrites, nearCache };
-  return { call, tags, leaseMs, hardMs, softMs, retryMs, revalidateMs, staleMs, expiry };
+  return {
+    call,
+    tags,
+    leaseMs,
+    hardMs,
+    softMs,
+    retryMs,
+    revalidateMs,
+    staleMs,
+    ttlMs,
+    expiresAt,
+    jitter,
+  };
+}
+
+/** The expiry to store a value with. `ttlMs` is the loader's choice, if it has made one. */
+export function expiryOf(policy: LoadPolicy, random: Random, ttlMs = policy.ttlMs): Expiry {
+  if (ttlMs === undefined) return { expiresAt: policy.expiresAt };
+  if (ttlMs === Number.POSITIVE_INFINITY) return {};
+  const share = policy.jitter === 0 ? 1 : 1 - policy.jitter * random.fraction();
+  return { ttl: Math.min(Math.ceil(ttlMs * share) + policy.staleMs, MAX_TTL_MS) };
 }

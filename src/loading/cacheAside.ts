@@ -11,19 +11,20 @@
 import { ignore } from '../base/ignore.js';
 import type { Random } from '../base/random.js';
 import type { Timer } from '../base/timers.js';
-import type { Key, Meta } from '../protocol/apiTypes.js';
+import type { CallOptions, Key, Meta } from '../protocol/apiTypes.js';
 import type { Codec } from '../protocol/codec.js';
 import { OrlopError, TimeoutError } from '../protocol/errors.js';
 import type { LeaseResult } from '../protocol/leaseRequests.js';
 import type { Request } from '../protocol/request.js';
-import { delRequest, metaRequest, setRequest } from '../protocol/requestBuilders.js';
+import { delRequest, getRequest, metaRequest, setRequest } from '../protocol/requestBuilders.js';
 import { readExists } from '../protocol/results.js';
 import type { TaggedEntry, TagSnapshot } from '../protocol/taggedEntry.js';
 import { textBytes } from '../protocol/text.js';
-import { checkValue } from '../protocol/value.js';
+import type { StoredValue } from '../protocol/typedValue.js';
+import { encodeValue, encodingOf, PackedValue } from '../protocol/value.js';
 import { OP_SET } from '../protocol/wire.js';
-import type { EventListener } from './events.js';
-import type { Loader, LoadPolicy } from './getOrSetOptions.js';
+import type { Counters, Found } from './counters.js';
+import { entryOf, NO_TAGS, readEntry, withTags } from './entry.js';
 import {
   awaitLease,
   HeldLease,
@@ -32,18 +33,33 @@ import {
   replaceByLease,
   tryLease,
 } from './leases.js';
-import type { CallOptions } from './options.js';
-import { entryOf, type Tags, withTags } from './tags.js';
-import { type Tracer, traced } from './tracing.js';
+import { type Loader, LoaderRun } from './loadContext.js';
+import { expiryOf, type LoadPolicy } from './options.js';
+
+/** The tags of a cache. Its requests fail fast, like those of `LeaseDeps.submit`. */
+export interface TagStore {
+  /** Reads an entry, unless it lacks one of `tags` or one of its own has been invalidated. */
+  lookUp(
+    key: Key,
+    tags: readonly string[],
+    options: CallOptions,
+  ): Promise<Meta<TaggedEntry> | undefined>;
+  /** Whether none of the tags has been invalidated since the snapshot. */
+  isCurrent(tags: TagSnapshot, options: CallOptions): Promise<boolean>;
+  snapshot(tags: readonly string[], options: CallOptions): Promise<TagSnapshot>;
+  /** Like a `snapshot` that was taken at the monotonic time `sinceMs`. */
+  snapshotAt(sinceMs: number, tags: readonly string[], options: CallOptions): Promise<TagSnapshot>;
+}
 
 export interface CacheAsideDeps extends LeaseDeps {
   readonly random: Random;
-  readonly tracer?: Tracer | undefined;
-  /** Fails fast, like `submit`. */
-  readonly tags: Tags;
-  readonly emit: EventListener;
-  /** Fails fast, like `submit`. */
-  get(key: Key, options: CallOptions, codec: Codec): Promise<Meta<unknown> | undefined>;
+  readonly counters: Counters;
+  /** Without it, tags are refused, and so is a tagged entry. */
+  readonly tags?: TagStore | undefined;
+  /** Runs a loader in a span. That of a batch has no key. */
+  readonly trace?: (<T>(key: Key | undefined, load: () => Promise<T>) => Promise<T>) | undefined;
+  /** A caller has got a value that could not be stored or refreshed. */
+  onStoreFailed(key: Key, error: OrlopError): void;
   /** The number of the latest call of `getOrSet`. */
   lastCall(): number;
 }
@@ -53,13 +69,23 @@ export interface Load {
   readonly codec: Codec;
   readonly policy: LoadPolicy;
   readonly load: Loader;
+  /**
+   * Only for a key of a batch, which counts and traces its loader by itself. Called, possibly more
+   * than once, when the attempt has ended or waits for another caller.
+   */
+  readonly onNoLoad?: () => void;
 }
 
-export type Outcome = ({ readonly value: unknown } | { readonly error: unknown }) & {
+/** A value in the form in which it is stored. A string needs no encoding yet. */
+type Encoded = string | StoredValue;
+
+export type Outcome = ({ readonly value: Encoded | undefined } | { readonly error: unknown }) & {
   /** The latest call that had begun when the read or load behind this outcome began. */
   readonly lastCall: number;
   /** Whether the attempt's first read gave the value. */
   readonly isHit?: boolean;
+  /** The run of the loader that gave the value. */
+  readonly run?: LoaderRun;
 };
 
 /** A suffix keeps the companion key under the prefixes that the client's roles allow. */
@@ -79,23 +105,23 @@ const REFUSALS = new Set([
 
 export class CacheAside {
   /** The result of the first read. */
-  found: 'hit' | 'miss' | 'stale' = 'miss';
+  found: Found = 'miss';
   readonly #deps: CacheAsideDeps;
   readonly #key: Key;
-  readonly #codec: Codec;
   readonly #policy: LoadPolicy;
-  readonly #load: Loader;
+  readonly #load: Load;
   readonly #onVoid: () => void;
   /** The latest call when the loader began, or until then when the attempt began. */
   #lastCall: number;
+  /** The tags of the entry that is being replaced. The loader is likely to add them again. */
+  #formerTags = NO_TAGS;
 
   /** `onVoid` is called if the running load cannot be stored any more. */
   constructor(deps: CacheAsideDeps, load: Load, onVoid: (lastCall: number) => void) {
     this.#deps = deps;
     this.#key = load.key;
-    this.#codec = load.codec;
     this.#policy = load.policy;
-    this.#load = load.load;
+    this.#load = load;
     this.#lastCall = deps.lastCall();
     this.#onVoid = () => onVoid(this.#lastCall);
   }
@@ -103,116 +129,122 @@ export class CacheAside {
   /** Never rejects. */
   async run(): Promise<Outcome> {
     const lastCall = this.#lastCall;
+    let isRefreshing = false;
     try {
       const found = await this.#get(this.#policy.call);
-      if (found === undefined) return await this.#loadWithoutStoring();
+      if (found === undefined) return await this.#runLoader();
       const entry = found.response;
       if (entry === undefined) return await this.#loadMissing();
       const { staleMs, revalidateMs } = this.#policy;
       const staleForMs = staleMs - (entry.ttlMs ?? Number.POSITIVE_INFINITY);
       this.found = staleForMs > 0 ? 'stale' : 'hit';
       if (staleForMs > revalidateMs) return await this.#refreshOrKeep(entry.version);
-      if (staleForMs > 0) this.#refreshInBackground(entry.version).catch((e) => this.#report(e));
+      isRefreshing = staleForMs > 0;
+      if (isRefreshing) void this.#refreshInBackground(entry.version);
       return { value: entry.value, lastCall, isHit: true };
     } catch (error) {
       return { error, lastCall: this.#lastCall };
+    } finally {
+      if (!isRefreshing) this.#load.onNoLoad?.();
     }
   }
 
   /** By default from a node: a near cache may not know of another client's refresh yet. */
   #get(
     call: CallOptions = { ...this.#policy.call, nearCache: false },
-  ): Promise<{ response: Meta<unknown> | undefined } | undefined> {
-    const { tags } = this.#policy;
+  ): Promise<{ response: Meta<TaggedEntry> | undefined } | undefined> {
+    const deps = this.#deps;
     return ignoreOutage(
-      tags.length === 0
-        ? this.#deps.get(this.#key, call, this.#codec)
-        : this.#deps.tags.getWithMeta(this.#key, this.#codec, { ...call, tags }),
+      deps.tags?.lookUp(this.#key, this.#policy.tags, call) ??
+        deps.submit(getRequest(this.#key, true), readEntry, call),
     );
   }
 
-  /** Runs the loader. `prepare` gets its value; if that throws, the load counts as failed. */
-  async #runLoader(prepare: (value: unknown) => void): Promise<Outcome> {
+  /** A value that cannot be encoded fails the load, whether or not it would have been stored. */
+  async #runLoader(): Promise<Outcome> {
+    const { clock, timers, counters, tags, trace } = this.#deps;
     const lastCall = this.#deps.lastCall();
     this.#lastCall = lastCall;
     const { hardMs } = this.#policy;
-    const controller = new AbortController();
+    const run = new LoaderRun(clock, tags && this.#policy.tags);
+    const isAlone = this.#load.onNoLoad === undefined;
     let fail: (error: Error) => void = ignore;
-    const timer = this.#deps.timers.after(hardMs, () => {
+    const timer = timers.after(hardMs, () => {
       const error = new TimeoutError(`the loader exceeded its hardTimeout of ${hardMs} ms`);
       fail(error);
-      controller.abort(error);
+      run.abort(error);
     });
     const load = (): Promise<unknown> =>
       new Promise((resolve, reject) => {
         fail = reject;
-        Promise.resolve(this.#load({ signal: controller.signal })).then(resolve, reject);
+        Promise.resolve(this.#load.load(run)).then(resolve, reject);
       });
+    let outcome: Outcome;
     try {
-      const value = await traced(this.#deps.tracer, 'load', this.#key, load);
-      prepare(value);
-      return { value, lastCall };
+      const value = await (isAlone && trace ? trace(this.#key, load) : load());
+      outcome = { value: encode(value, this.#load.codec), lastCall, run };
     } catch (error) {
-      return { error, lastCall };
-    } finally {
-      timer.cancel();
+      outcome = { error, lastCall };
     }
-  }
-
-  #loadWithoutStoring(): Promise<Outcome> {
-    return this.#runLoader((value) => {
-      // Whether a value is refused must not depend on the cache's health.
-      if (value !== undefined) checkValue(this.#codec.encode(value));
-    });
+    timer.cancel();
+    if (isAlone) counters.countLoad(clock.monotonicMs() - run.startMs, 'error' in outcome);
+    return outcome;
   }
 
   /** Like `awaitLease`, but an invalidated entry counts as missing. Undefined if it gave up. */
   async #awaitValidOrLease(
     lease: LeaseRequest<Meta<TaggedEntry>>,
-  ): Promise<LeaseResult<unknown> | undefined> {
-    const { tags, call } = this.#policy;
+  ): Promise<LeaseResult<Meta<TaggedEntry>> | undefined> {
     let replaces: bigint | undefined;
     for (let replaced = 0; replaced <= MAX_REPLACED; replaced++) {
       const result = await awaitLease(this.#deps, { ...lease, replaces });
       if (result.kind !== 'value') return result;
-      const { value, version } = result.entry;
-      const hasAllTags = tags.every((tag) => value.tags.has(tag));
-      if (hasAllTags && (await this.#deps.tags.isCurrent(value.tags, call)))
-        return { kind: 'value', entry: this.#codec.decodeStored(value) };
-      replaces = version;
+      const { tags } = result.entry.value;
+      const hasAllTags = this.#policy.tags.every((tag) => tags.has(tag));
+      if (hasAllTags && (await this.#isCurrent(tags))) return result;
+      this.#formerTags = tags;
+      replaces = result.entry.version;
     }
     return undefined;
+  }
+
+  async #isCurrent(tags: TagSnapshot): Promise<boolean> {
+    return tags.size === 0 || (await this.#deps.tags?.isCurrent(tags, this.#policy.call)) === true;
   }
 
   /** Reads the tag tokens. Call it before the loader, so that a later invalidation counts. */
   async #snapshot(held: HeldLease | undefined): Promise<TagSnapshot | undefined> {
     const { tags, call } = this.#policy;
-    const snapshot = (await ignoreOutage(this.#deps.tags.snapshot(tags, call)))?.response;
-    this.#keepWhileCurrent(held, snapshot);
-    return snapshot;
+    const store = this.#deps.tags;
+    if (store === undefined || tags.length + this.#formerTags.size === 0) return NO_TAGS;
+    const former = [...this.#formerTags.keys()].filter((tag) => !tags.includes(tag));
+    const reads = Promise.all([store.snapshot(tags, call), store.snapshot(former, call)]);
+    const [named, others] = (await ignoreOutage(reads))?.response ?? [];
+    if (named === undefined || others === undefined) return undefined;
+    this.#keepWhileCurrent(held, named);
+    return new Map([...named, ...others]);
   }
 
-  #keepWhileCurrent(held: HeldLease | undefined, tags: TagSnapshot | undefined): void {
-    if (tags?.size) held?.keepWhile(() => this.#deps.tags.isCurrent(tags, this.#policy.call));
+  #keepWhileCurrent(held: HeldLease | undefined, tags: TagSnapshot): void {
+    if (tags.size > 0) held?.keepWhile(() => this.#isCurrent(tags));
   }
 
   async #loadMissing(): Promise<Outcome> {
     const { leaseMs, call } = this.#policy;
-    const lease = { key: this.#key, leaseMs, call, read: entryOf };
+    const lease = { key: this.#key, leaseMs, call, read: entryOf, onWait: this.#load.onNoLoad };
     const lastCall = this.#deps.lastCall();
     const result = (await ignoreOutage(this.#awaitValidOrLease(lease)))?.response;
-    if (result?.kind === 'value') return { value: result.entry, lastCall };
-    if (result?.kind !== 'granted') return this.#loadWithoutStoring();
+    if (result?.kind === 'value') return { value: result.entry.value, lastCall };
+    if (result?.kind !== 'granted') return this.#runLoader();
     const held = new HeldLease(this.#deps, lease, result.version, this.#onVoid);
-    let write: Request | undefined;
+    let write: Promise<Request | undefined> | undefined;
     try {
       const tags = await this.#snapshot(held);
-      if (tags === undefined) return await this.#loadWithoutStoring();
-      return await this.#runLoader((value) => {
-        if (value !== undefined) write = this.#setRequest(value, tags);
-      });
+      const outcome = await this.#runLoader();
+      if (tags !== undefined) write = this.#setRequest(outcome, tags);
+      return outcome;
     } finally {
-      await this.#awaitWrite(held.end(write));
+      await this.#awaitWrite(Promise.resolve(write).then((set) => held.end(set)));
     }
   }
 
@@ -225,7 +257,7 @@ export class CacheAside {
   }
 
   #report(error: unknown): void {
-    this.#deps.emit({ type: 'storeFailed', key: this.#key, error: error as OrlopError });
+    this.#deps.onStoreFailed(this.#key, error as OrlopError);
   }
 
   #settlesWithin(task: Promise<unknown>, limitMs: number): Promise<boolean> {
@@ -239,9 +271,36 @@ export class CacheAside {
     });
   }
 
-  #setRequest(value: unknown, tags: TagSnapshot, ifVersion?: bigint): Request {
-    const options = { ...this.#policy.expiry(this.#deps.random), ifVersion };
-    return withTags(setRequest(this.#key, this.#codec.encode(value), options), tags);
+  /**
+   * The write of a loaded value, if it is to be stored. `known` are the tokens from before the
+   * load. Never rejects.
+   */
+  async #setRequest(
+    outcome: Outcome,
+    known: TagSnapshot,
+    ifVersion?: bigint,
+  ): Promise<Request | undefined> {
+    if ('error' in outcome) return undefined;
+    const { value, run } = outcome;
+    if (value === undefined || run === undefined || run.isSkipped) return undefined;
+    try {
+      const options = { ...expiryOf(this.#policy, this.#deps.random, run.ttlMs), ifVersion };
+      const packed =
+        typeof value === 'string' ? value : new PackedValue(value.value, value.encoding);
+      const set = setRequest(this.#key, packed, options);
+      return run.tags?.length ? withTags(set, await this.#tokensOf(run.tags, run, known)) : set;
+    } catch (error) {
+      this.#report(error);
+      return undefined;
+    }
+  }
+
+  async #tokensOf(tags: readonly string[], run: LoaderRun, known: TagSnapshot) {
+    const tokens = [...known].filter(([tag]) => tags.includes(tag));
+    const late = tags.filter((tag) => !known.has(tag));
+    if (late.length === 0) return new Map(tokens);
+    const added = await this.#deps.tags?.snapshotAt(run.startMs, late, this.#policy.call);
+    return new Map([...tokens, ...(added ?? [])]);
   }
 
   #refreshLease(): LeaseRequest {
@@ -250,12 +309,18 @@ export class CacheAside {
       typeof this.#key === 'string'
         ? this.#key + REFRESH_SUFFIX
         : Uint8Array.from([...this.#key, ...textBytes(REFRESH_SUFFIX)]);
-    return { key, leaseMs, call, read: ignore };
+    return { key, leaseMs, call, read: ignore, onWait: this.#load.onNoLoad };
   }
 
   async #refreshInBackground(version: bigint): Promise<void> {
-    const result = await tryLease(this.#deps, this.#refreshLease());
-    if (result.kind === 'granted') await this.#refresh(version, result.version);
+    try {
+      const result = await tryLease(this.#deps, this.#refreshLease());
+      if (result.kind === 'granted') await this.#refresh(version, result.version);
+    } catch (error) {
+      this.#report(error);
+    } finally {
+      this.#load.onNoLoad?.();
+    }
   }
 
   /** Waits for a refresh. If it fails or is slow, gives the old value if that still exists. */
@@ -296,7 +361,7 @@ export class CacheAside {
       leaseVersion === undefined
         ? undefined
         : new HeldLease(this.#deps, lease, leaseVersion, this.#onVoid);
-    let write: Request | undefined;
+    let write: Promise<Request | undefined> | undefined;
     let failureMark: Request | undefined;
     let timer: Timer | undefined;
     let keyLease: Promise<HeldLease | undefined> | undefined;
@@ -304,20 +369,18 @@ export class CacheAside {
       const readMs = this.#deps.clock.monotonicMs();
       const stale = (await this.#get())?.response;
       if (stale?.version !== version) return undefined;
+      this.#formerTags = stale.value.tags;
       const tags = await this.#snapshot(held);
       if (tags === undefined) return undefined;
       timer = this.#beforeExpiry(readMs + (stale.ttlMs ?? Number.POSITIVE_INFINITY), () => {
         keyLease = this.#leaseKey(version, tags);
       });
       held?.keepWhile(async () => (await keyLease) !== undefined || this.#hasVersion(version));
-      const outcome = await this.#runLoader((value) => {
-        write =
-          value === undefined
-            ? delRequest(this.#key, { ifVersion: version })
-            : this.#setRequest(value, tags, version);
-      });
-      if ('error' in outcome && retryMs > 0)
-        failureMark = setRequest(lease.key, '', { ttl: retryMs });
+      const outcome = await this.#runLoader();
+      if ('value' in outcome) {
+        const remove = delRequest(this.#key, { ifVersion: version });
+        write = this.#setRequest(outcome, tags, version).then((set) => set ?? remove);
+      } else if (retryMs > 0) failureMark = setRequest(lease.key, '', { ttl: retryMs });
       return outcome;
     } finally {
       timer?.cancel();
@@ -343,10 +406,10 @@ export class CacheAside {
   }
 
   async #storeRefresh(
-    write: Request | undefined,
+    prepared: Promise<Request | undefined> | undefined,
     keyLease: Promise<HeldLease | undefined> | undefined,
   ): Promise<void> {
-    const held = keyLease && (await keyLease);
+    const [write, held] = await Promise.all([prepared, keyLease]);
     if (held !== undefined) await held.end(write?.opcode === OP_SET ? write : undefined);
     else if (write !== undefined) await this.#deps.store(write, this.#policy.call);
   }
@@ -358,6 +421,15 @@ export class CacheAside {
       this.#policy.call,
     );
   }
+}
+
+/** Throws `InvalidArgumentError` for a value that the codec refuses. */
+function encode(value: unknown, codec: Codec): Encoded | undefined {
+  if (value === undefined) return undefined;
+  const prepared = codec.encode(value);
+  const encoding = encodingOf(prepared);
+  const encoded = encodeValue(prepared, encoding);
+  return typeof encoded === 'string' ? encoded : { value: encoded, encoding };
 }
 
 /** Resolves to undefined if the call fails, but rethrows a refusal. */

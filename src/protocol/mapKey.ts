@@ -1,5 +1,5 @@
-import type { Key } from '../protocol/apiTypes.js';
-import { readText } from '../protocol/text.js';
+import type { Key } from './apiTypes.js';
+import { readText } from './text.js';
 
 /** The map key for a cache key. A string and its UTF-8 bytes map to the same entry. */
 export function mapKeyOf(key: Key): string {

@@ -1,0 +1,71 @@
+/**
+ * The readers of a view's plain GETs. They count hits and misses, and read the key again if it may
+ * be a tagged entry.
+ */
+import type { Counters } from '../../loading/counters.js';
+import type { Key, Meta } from '../../protocol/apiTypes.js';
+import type { Codec } from '../../protocol/codec.js';
+import type { ResponseReader } from '../../protocol/responseReader.js';
+import { readTtl } from '../../protocol/results.js';
+import { checkTags } from '../../protocol/taggedEntry.js';
+import { TYPE_TAGGED } from '../../protocol/wire.js';
+import type { CallOptions } from '../options.js';
+import type { ReadResult } from '../singleCall.js';
+import { type GetOptions, mayBeTagged, type Tags } from './tags.js';
+
+/** A reader may return a promise, which the promise of its call adopts. */
+const adopted = <T>(result: Promise<T>): T => result as T;
+
+export class Reads {
+  readonly #tags: Tags;
+  readonly #codec: Codec;
+  readonly #counters: Counters;
+  /** One reader for all keys, because most calls have no options and a closure each is costly. */
+  readonly #withoutOptions: ReadResult<unknown> = (response, request) =>
+    mayBeTagged(response) ? this.getTagged(request?.key as Key) : this.readPlain(response);
+
+  constructor(tags: Tags, codec: Codec, counters: Counters) {
+    this.#tags = tags;
+    this.#codec = codec;
+    this.#counters = counters;
+  }
+
+  readPlain<T>(response: ResponseReader): T | undefined {
+    return this.#counters.countRead(this.#codec.readGet<T>(response));
+  }
+
+  getReader<T>(options?: CallOptions): ReadResult<T | undefined> {
+    if (options === undefined) return this.#withoutOptions as ReadResult<T | undefined>;
+    return (response, request) =>
+      mayBeTagged(response)
+        ? adopted(this.getTagged<T>(request?.key as Key, options))
+        : this.readPlain(response);
+  }
+
+  metaReader<T>(options?: CallOptions): ReadResult<Meta<T> | undefined> {
+    return (response, request) =>
+      mayBeTagged(response)
+        ? adopted(this.getTaggedWithMeta<T>(request?.key as Key, options))
+        : this.#counters.countRead(this.#codec.readGetWithMeta<T>(response));
+  }
+
+  /** The tags of an entry are in its value, so that is read too. */
+  ttlReader(options?: CallOptions): ReadResult<number | undefined> {
+    return (response, request) => {
+      if (response.encoding !== TYPE_TAGGED) return readTtl(response);
+      const found = this.#tags.find(request?.key as Key, [], options);
+      return adopted(found.then((item) => item && (item.ttlMs ?? Infinity)));
+    };
+  }
+
+  /** Reads a plain value or a valid tagged entry. */
+  async getTagged<T>(key: Key, options?: GetOptions): Promise<T | undefined> {
+    return (await this.getTaggedWithMeta<T>(key, options))?.value;
+  }
+
+  async getTaggedWithMeta<T>(key: Key, options: GetOptions = {}): Promise<Meta<T> | undefined> {
+    const { tags = [], ...call } = options;
+    const item = this.#counters.countRead(await this.#tags.find(key, checkTags(tags), call));
+    return item && { ...item, value: this.#codec.decodeStored<T>(item.value) };
+  }
+}

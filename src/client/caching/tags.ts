@@ -1,0 +1,312 @@
+/**
+ * Tag-based invalidation (docs/guides/caching.md). A tag is a key that holds a random token. An
+ * entry stores the tokens of its tags, and is a miss unless all of them are still there.
+ * Invalidation deletes the key of the tag, so a tag that is evicted or lost also causes only
+ * misses.
+ */
+import { ignore } from '../../base/ignore.js';
+import type { TagStore } from '../../loading/cacheAside.js';
+import { entryRequest, NO_TAGS, readEntry } from '../../loading/entry.js';
+import type { Key, Meta, SetOptions } from '../../protocol/apiTypes.js';
+import { signalOf } from '../../protocol/arguments.js';
+import { toBase64Url } from '../../protocol/base64Url.js';
+import {
+  errorOfStatus,
+  ForbiddenError,
+  InvalidArgumentError,
+  ValueError,
+} from '../../protocol/errors.js';
+import type { Request } from '../../protocol/request.js';
+import {
+  checkCallOptions,
+  delRequest,
+  getRequest,
+  setRequest,
+} from '../../protocol/requestBuilders.js';
+import type { ResponseReader } from '../../protocol/responseReader.js';
+import { readApplied, readExists } from '../../protocol/results.js';
+import { STATUS } from '../../protocol/status.js';
+import {
+  checkTags,
+  isToken,
+  TAG_KEY_PREFIX,
+  type TaggedEntry,
+  type TagSnapshot,
+  TOKEN_LENGTH,
+} from '../../protocol/taggedEntry.js';
+import { readText } from '../../protocol/text.js';
+import { FLAG_NO_VALUE, FLAG_WITH_AGE, TYPE_TAGGED } from '../../protocol/wire.js';
+import { CachedResponse } from '../nearCache/entry.js';
+import type { NearCache } from '../nearCache/nearCache.js';
+import { type CallOptions, timeoutOf } from '../options.js';
+import type { ClientContext } from '../runtime.js';
+import type { ReadResult } from '../singleCall.js';
+
+/** Options of `get` and `getWithMeta`. */
+export interface GetOptions extends CallOptions {
+  /**
+   * Tags that the entry must have; without one of them it is a miss. They are read together with
+   * the entry, which saves round trips.
+   */
+  readonly tags?: readonly string[] | undefined;
+}
+
+/** The `tags` option of `set` and `setMany`. */
+export interface TagOptions {
+  /**
+   * At most 255 tags; `invalidateTags` of any of them turns the entry into a miss. Given a result
+   * of `snapshotTags`, an invalidation since then counts too. Excludes `ifAbsent` and `ifPresent`.
+   */
+  readonly tags?: readonly string[] | TagSnapshot | undefined;
+}
+
+/** Sends one request. It is repeated after a lost connection if it reads, or with `retryWrites`. */
+export type Send = <T>(request: Request, read: ReadResult<T>, options: CallOptions) => Promise<T>;
+
+/** Sends one of the requests of a call, all of which share one deadline. */
+type Step = <T>(request: Request, read: ReadResult<T>, retryWrites?: boolean) => Promise<T>;
+
+/** For each snapshot in progress, the tags that this client has not invalidated since it began. */
+export type PendingSnapshots = Set<Set<string>>;
+
+export interface TagsDeps {
+  readonly context: ClientContext;
+  readonly send: Send;
+  readonly pendingSnapshots: PendingSnapshots;
+  readonly near: NearCache | undefined;
+}
+
+type Tokens = ReadonlyMap<string, string | undefined>;
+
+/** The node's clock counts whole milliseconds. */
+const CLOCK_STEP_MS = 1;
+
+const keyOf = (tag: string): string => TAG_KEY_PREFIX + tag;
+
+/** Its encoding tells the node not to count it as a hit or a miss. */
+function tokenRequest(tag: string, flags = 0): Request {
+  const request = getRequest(keyOf(tag), false);
+  request.flags = flags;
+  request.encoding = TYPE_TAGGED;
+  return request;
+}
+
+/** Rethrows the failure of a request for a tag's key, which the caller never named as a key. */
+export function rethrowTagError(error: unknown): never {
+  if (!(error instanceof ForbiddenError)) throw error;
+  throw errorOfStatus(
+    STATUS.FORBIDDEN,
+    `permission denied for a tag: the user needs access to its key, ${TAG_KEY_PREFIX}NAME`,
+  );
+}
+
+/** An old token from a near cache would void a new entry. */
+const fromNode = (options?: CallOptions): CallOptions => ({ ...options, nearCache: false });
+
+function bodyText(response: ResponseReader): string {
+  return readText(response.bytes, response.bodyAt, response.bodyEnd);
+}
+
+function readToken(response: ResponseReader): string | undefined {
+  return readExists(response) ? bodyText(response) : undefined;
+}
+
+/** `ageMs`: for this long the tag has not been invalidated. An earlier release does not tell. */
+function readAgedToken(response: ResponseReader): { token: string; ageMs: number } | undefined {
+  const token = readToken(response);
+  return token === undefined ? undefined : { token, ageMs: Number(response.cursor() ?? 0) };
+}
+
+function checkToken(token: string): string {
+  if (isToken(token)) return token;
+  throw new ValueError('the key of a tag holds no token; invalidate the tag to repair it');
+}
+
+function checkSnapshot(snapshot: TagSnapshot): TagSnapshot {
+  checkTags([...snapshot.keys()]);
+  if ([...snapshot.values()].every(isToken)) return snapshot;
+  throw new InvalidArgumentError('tags must be an array of strings or a result of snapshotTags');
+}
+
+/** Whether a plain GET was refused, as it is for a tagged entry. */
+export const mayBeTagged = (response: ResponseReader): boolean =>
+  response.status === STATUS.WRONG_TYPE;
+
+const readPlainEntry = (response: ResponseReader) =>
+  mayBeTagged(response) ? 'refused' : readEntry(response);
+
+/** True also for `tags: undefined`, which the request builders would refuse as unknown. */
+export function hasTags<T extends object>(options: T | undefined): options is T {
+  return typeof options === 'object' && options !== null && 'tags' in options;
+}
+
+/** The tags of one database. Its methods reject, and never throw, except for `tokensForWrite`. */
+export class Tags implements TagStore {
+  readonly #deps: TagsDeps;
+  #expectsTags = false;
+
+  constructor(deps: TagsDeps) {
+    this.#deps = deps;
+  }
+
+  #begin(options: CallOptions | undefined): Step {
+    const { context, send } = this.#deps;
+    const { clock } = context;
+    const deadlineMs = clock.monotonicMs() + timeoutOf(context, options);
+    return (request, read, retryWrites = options?.retryWrites) => {
+      const timeoutMs = Math.max(1, Math.ceil(deadlineMs - clock.monotonicMs()));
+      const { level, nearCache, signal } = options ?? {};
+      return send(request, read, { level, retryWrites, timeoutMs, nearCache, signal });
+    };
+  }
+
+  /** Like `find`, but tries the faster GET of a plain value first, unless the last had tags. */
+  async lookUp(
+    key: Key,
+    tags: readonly string[],
+    options: CallOptions,
+  ): Promise<Meta<TaggedEntry> | undefined> {
+    if (tags.length > 0) return this.find(key, tags, options);
+    if (!this.#expectsTags) {
+      const plain = await this.#deps.send(getRequest(key, true), readPlainEntry, options);
+      if (plain !== 'refused') return plain;
+    }
+    const item = await this.find(key, tags, options);
+    this.#expectsTags = item === undefined || item.value.tags.size > 0;
+    return item;
+  }
+
+  /** The tokens of `tags`, which must have passed `checkTags`, are read along with the entry. */
+  async find(
+    key: Key,
+    tags: readonly string[],
+    options?: CallOptions,
+  ): Promise<Meta<TaggedEntry> | undefined> {
+    const request = entryRequest(key, options);
+    const step = this.#begin(options);
+    let isNodeHit = false;
+    let hasAskedNode = false;
+    const read: typeof readEntry = (response) => {
+      isNodeHit = !(response instanceof CachedResponse);
+      return readEntry(response);
+    };
+    const readOne: typeof readToken = (response) => {
+      hasAskedNode ||= !(response instanceof CachedResponse);
+      return readToken(response);
+    };
+    const reading = step(request, read);
+    const [item, named] =
+      tags.length === 0
+        ? [await reading, NO_TAGS]
+        : await Promise.all([reading, this.#read(tags, step, readOne)]);
+    if (item === undefined || item.value.tags.size + named.size === 0) return item;
+    const isValid = await this.#isValid(item.value.tags, named, step, readOne);
+    if (!isNodeHit && (hasAskedNode || !isValid)) this.#deps.near?.turnHitIntoMiss();
+    if (isValid) return item;
+    // The node has counted a hit. This request makes it count a miss instead.
+    if (isNodeHit) await step({ ...request, flags: FLAG_NO_VALUE }, ignore).catch(ignore);
+    return undefined;
+  }
+
+  async isCurrent(tags: TagSnapshot, options: CallOptions): Promise<boolean> {
+    return this.#isValid(tags, NO_TAGS, this.#begin(fromNode(options)));
+  }
+
+  /** `named` has the current tokens of the tags that the entry must have. */
+  async #isValid(tags: TagSnapshot, named: Tokens, step: Step, read = readToken): Promise<boolean> {
+    const matches = ([tag, token]: [string, string | undefined]): boolean =>
+      token !== undefined && tags.get(tag) === token;
+    if (![...named].every(matches)) return false;
+    const others = [...tags.keys()].filter((tag) => !named.has(tag));
+    return others.length === 0 || [...(await this.#read(others, step, read))].every(matches);
+  }
+
+  async #read(tags: readonly string[], step: Step, read = readToken): Promise<Tokens> {
+    const reads = tags.map((tag) => step(tokenRequest(tag), read));
+    const tokens = await Promise.all(reads).catch(rethrowTagError);
+    return new Map(tokens.map((token, at) => [tags[at] as string, token]));
+  }
+
+  /** Reads the tokens of `tags`, and creates those that are missing. */
+  async snapshot(tags: readonly string[], options?: CallOptions): Promise<TagSnapshot> {
+    checkCallOptions(options);
+    return this.#snapshot(checkTags(tags), this.#begin(fromNode(options)));
+  }
+
+  async #snapshot(tags: readonly string[], step: Step): Promise<TagSnapshot> {
+    const { pendingSnapshots } = this.#deps;
+    const intact = new Set(tags);
+    pendingSnapshots.add(intact);
+    try {
+      const entries = [...(await this.#read(tags, step))].map(async ([tag, found]) => {
+        // A token that was created now would outlast the later invalidation.
+        if (found === undefined && !intact.has(tag)) return [tag, this.#newToken()] as const;
+        return [tag, checkToken(found ?? (await this.#create(tag, step)))] as const;
+      });
+      return new Map(await Promise.all(entries));
+    } finally {
+      pendingSnapshots.delete(intact);
+    }
+  }
+
+  /**
+   * A tag that may have been invalidated since then gets a token that it does not have. The entry
+   * is then a miss, and tells the next load which tokens to read beforehand.
+   */
+  async snapshotAt(
+    sinceMs: number,
+    tags: readonly string[],
+    options: CallOptions,
+  ): Promise<TagSnapshot> {
+    // Only one node's own response has the age.
+    const step = this.#begin({ ...fromNode(options), level: 'one' });
+    const create = this.#begin(options);
+    const read = (tag: string) =>
+      step(tokenRequest(tag, FLAG_WITH_AGE), readAgedToken).catch(rethrowTagError);
+    const entries = tags.map(async (tag) => {
+      const found = (await read(tag)) ?? (await this.#create(tag, create).then(() => read(tag)));
+      const elapsedMs = this.#deps.context.clock.monotonicMs() - sinceMs;
+      const isIntact = found !== undefined && found.ageMs > elapsedMs + CLOCK_STEP_MS;
+      return [tag, isIntact ? checkToken(found.token) : this.#newToken()] as const;
+    });
+    return new Map(await Promise.all(entries));
+  }
+
+  #newToken(): string {
+    return toBase64Url(this.#deps.context.random.bytes((TOKEN_LENGTH * 3) / 4));
+  }
+
+  #create(tag: string, step: Step): Promise<string> {
+    const token = this.#newToken();
+    const request = setRequest(keyOf(tag), token, { ifAbsent: true, returnOld: true });
+    const read = (response: ResponseReader): string =>
+      readApplied(response) ? token : bodyText(response);
+    // Sent again, it could bring back a token that was used and invalidated in between.
+    return step(request, read, false).catch(rethrowTagError);
+  }
+
+  /** The tokens for the `tags` option of a write, at once if they need no request. Throws. */
+  tokensForWrite(
+    tags: TagOptions['tags'] = [],
+    options: SetOptions & CallOptions,
+  ): TagSnapshot | Promise<TagSnapshot> {
+    // For a node, an invalidated entry still exists.
+    if (options.ifAbsent || options.ifPresent)
+      throw new InvalidArgumentError('tags cannot be combined with ifAbsent or ifPresent');
+    signalOf(options);
+    if (tags instanceof Map) return checkSnapshot(tags);
+    const names = checkTags(tags as readonly string[]);
+    return names.length === 0 ? NO_TAGS : this.#snapshot(names, this.#begin(fromNode(options)));
+  }
+
+  async invalidate(tags: readonly string[], options?: CallOptions): Promise<void> {
+    checkCallOptions(options);
+    const names = checkTags(tags, Number.POSITIVE_INFINITY);
+    const step = this.#begin(options);
+    for (const intact of this.#deps.pendingSnapshots) for (const name of names) intact.delete(name);
+    // A repeated delete causes at most a few more misses.
+    const retry = options?.retryWrites ?? true;
+    const deletes = names.map((tag) => step(delRequest(keyOf(tag)), readApplied, retry));
+    await Promise.all(deletes).catch(rethrowTagError);
+  }
+}

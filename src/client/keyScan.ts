@@ -1,0 +1,56 @@
+/** Lists the keys of a view. */
+import type { Key, MatchOptions, ScanOptions } from '../protocol/apiTypes.js';
+import { checkOptions, optionNames } from '../protocol/arguments.js';
+import { InvalidArgumentError } from '../protocol/errors.js';
+import { CALL_OPTIONS, pingRequest, scanRequest } from '../protocol/requestBuilders.js';
+import { literalPrefixOf, MAX_PATTERN_BYTES, matchesGlob } from '../protocol/resp/glob.js';
+import { readOk, readRawScanPage } from '../protocol/results.js';
+import { textBytes } from '../protocol/text.js';
+import type { CallOptions } from './options.js';
+import type { Peer } from './routing/peer.js';
+import { scanCluster } from './routing/scan.js';
+import type { View } from './view.js';
+
+export type KeyScanOptions = ScanOptions & MatchOptions & CallOptions;
+
+const OPTIONS = optionNames<ScanOptions & MatchOptions>(
+  { prefix: true, pageSize: true, match: true },
+  CALL_OPTIONS,
+);
+
+function patternOf(match: string): Uint8Array {
+  const pattern = typeof match === 'string' ? textBytes(match) : undefined;
+  if (pattern !== undefined && pattern.length <= MAX_PATTERN_BYTES) return pattern;
+  throw new InvalidArgumentError(`match must be a string of at most ${MAX_PATTERN_BYTES} bytes`);
+}
+
+/** Yields the keys without the view's prefix. `flags` are added to each request. */
+export async function* scanNames<K>(
+  view: View,
+  given: KeyScanOptions | undefined,
+  convert: (name: Uint8Array) => K,
+  flags = 0,
+): AsyncGenerator<K, void, undefined> {
+  checkOptions(given, OPTIONS);
+  const { match, prefix, pageSize, ...call } = given ?? {};
+  const pattern = match === undefined ? undefined : patternOf(match);
+  // The nodes filter by prefix only.
+  const start: Key = prefix ?? literalPrefixOf(pattern);
+  const options = { prefix: start.length === 0 ? view.prefix : view.key(start), pageSize };
+  const { submitter } = view;
+  const fetchPage = async (peer: Peer, cursor?: bigint, failFast = false) => {
+    const request = scanRequest(options, cursor);
+    request.flags = (request.flags ?? 0) | flags;
+    const policy = { ...submitter.policy(call, true), failFast };
+    return submitter.submit(request, readRawScanPage, call, policy, peer);
+  };
+  const discover = (): Promise<void> => submitter.call(pingRequest, readOk, call, true);
+  const nameAt = textBytes(view.prefix).length;
+  const deps = { fetchPage, discover, database: view.scope.database };
+  for await (const keys of scanCluster(view.shared.router, deps)) {
+    for (const key of keys) {
+      const name = nameAt === 0 ? key : key.subarray(nameAt);
+      if (pattern === undefined || matchesGlob(pattern, name)) yield convert(name);
+    }
+  }
+}

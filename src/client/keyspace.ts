@@ -1,0 +1,478 @@
+/** The calls on keys, which a client and its namespaces have alike. */
+import { rejectOnThrow } from '../base/promises.js';
+import type { NamespaceStats } from '../loading/counters.js';
+import { withTags } from '../loading/entry.js';
+import type { BatchLoader } from '../loading/loadBatch.js';
+import type { Loader } from '../loading/loadContext.js';
+import type { GetOrSetOptions } from '../loading/options.js';
+import type {
+  Absent,
+  Counter,
+  DelOptions,
+  DelResult,
+  DelWithMetaOptions,
+  Expiry,
+  IncrOptions,
+  Key,
+  Meta,
+  ReadBack,
+  SetOptions,
+  SetResult,
+  SetWithMetaOptions,
+  Siblings,
+  TouchOptions,
+  Ttl,
+} from '../protocol/apiTypes.js';
+import type { Codec } from '../protocol/codec.js';
+import { BadRequestError } from '../protocol/errors.js';
+import type { Request } from '../protocol/request.js';
+import {
+  checkCallOptions,
+  delRequest,
+  getRequest,
+  getSiblingsRequest,
+  incrRequest,
+  metaRequest,
+  negate,
+  putSiblingRequest,
+  setRequest,
+  touchRequest,
+} from '../protocol/requestBuilders.js';
+import { readApplied, readBigCounter, readCounter, readOk } from '../protocol/results.js';
+import type { Serializer } from '../protocol/serializer.js';
+import type { TagSnapshot } from '../protocol/taggedEntry.js';
+import { readText } from '../protocol/text.js';
+import { FLAG_WITH_LEASES } from '../protocol/wire.js';
+import type { Batch } from './batchCall.js';
+import { delBatch, GetBatch, setBatch } from './batches.js';
+import { type GetOptions, hasTags, type TagOptions } from './caching/tags.js';
+import { Hashes, Lists, type RunCommand, Sets, SortedSets } from './collections.js';
+import { type KeyScanOptions, scanNames } from './keyScan.js';
+import type { NearCacheStats } from './nearCache/nearCache.js';
+import type { CallOptions } from './options.js';
+import * as limiter from './rateLimit.js';
+import { copyArguments, type ReadResult } from './singleCall.js';
+import type { Submitter } from './submitter.js';
+import { traced } from './tracing.js';
+import type { NamespaceOptions, View } from './view.js';
+
+/** A key within a namespace. An integer stands for its digits. */
+export type NamespaceKey = Key | number | bigint;
+
+const CLEAR_PAGE_KEYS = 1000;
+
+/**
+ * The base of `Client` and `Namespace`, with values of the type `V` and keys of the type `K`.
+ * `Client` describes the values and the errors.
+ *
+ * The type parameter `Own` of some methods is always `V`. With `V` itself in a conditional type, a
+ * typed client could not be passed where a `Client` is expected.
+ */
+export abstract class Keyspace<V = unknown, K extends NamespaceKey = Key> {
+  readonly #view: View;
+  readonly #submitter: Submitter;
+  readonly #codec: Codec;
+  readonly #run: RunCommand = (access, [name, key, ...args], options) =>
+    this.#view.command(
+      name,
+      [this.#view.key(key as Key), ...args, { ...options }],
+      access === 'read',
+    );
+  /** Collections, whose elements are read and written one by one. */
+  readonly hashes = new Hashes(this.#run);
+  readonly sets = new Sets(this.#run);
+  readonly sortedSets = new SortedSets(this.#run);
+  readonly lists = new Lists(this.#run);
+
+  constructor(view: View) {
+    this.#view = view;
+    this.#submitter = view.submitter;
+    this.#codec = view.codec;
+  }
+
+  /**
+   * Returns a view on the same connections whose keys have the prefix `name:`, and whose calls have
+   * the defaults of `options`. Throws `InvalidArgumentError`.
+   */
+  namespace<T>(
+    name: string,
+    options: NamespaceOptions<T> & { readonly serializer: Serializer<T> },
+  ): Namespace<T>;
+  namespace<T = V, Own = V>(
+    name: string,
+    options?: NamespaceOptions<T>,
+  ): Namespace<ReadBack<Own, T>>;
+  namespace(name: string, options?: NamespaceOptions): Namespace {
+    return new Namespace(this.#view.namespace(name, options));
+  }
+
+  /** The counts so far. Namespaces with one name share theirs, and the client's exclude them. */
+  get stats(): NamespaceStats {
+    return { ...this.#view.scope.counters };
+  }
+
+  /** The counters of the near cache; undefined without the `nearCache` option. */
+  get nearCache(): NearCacheStats | undefined {
+    return this.#view.scope.near?.stats;
+  }
+
+  /** Resolves to the value of `key`, or undefined on a miss. */
+  get<T extends V = V>(key: K, options?: GetOptions): Promise<T | undefined> {
+    return this.#get(this.#view.key(key), options);
+  }
+
+  #get<T>(key: Key, options: GetOptions | undefined): Promise<T | undefined> {
+    const { reads, scope, shared } = this.#view;
+    if (scope.near !== undefined && options === undefined && shared.held.isEmpty) {
+      const hit = scope.near.hit<T>(
+        key,
+        this.#codec,
+        this.#submitter.policy(undefined, true).level,
+      );
+      if (hit !== undefined) return scope.counters.countRead(hit);
+    }
+    if (hasTags(options)) return reads.getTagged(key, options);
+    try {
+      const request = getRequest(key, false, options);
+      const policy = this.#submitter.policy(options, true);
+      return this.#submitter.submit(request, reads.getReader<T>(options), options, policy);
+    } catch (error) {
+      return Promise.reject(error);
+    }
+  }
+
+  /** Resolves to `{ value, version, ttlMs }`, or undefined on a miss. */
+  getWithMeta<T extends V = V>(key: K, options?: GetOptions): Promise<Meta<T> | undefined> {
+    if (hasTags(options)) return this.#view.reads.getTaggedWithMeta(this.#view.key(key), options);
+    const read = this.#view.reads.metaReader<T>(options);
+    return this.#submitter.call(
+      () => getRequest(this.#view.key(key), true, options),
+      read,
+      options,
+      true,
+    );
+  }
+
+  /** Resolves to whether `key` exists, without transferring its value. Counts as an access. */
+  has(key: K, options?: CallOptions): Promise<boolean> {
+    return this.ttl(key, options).then((ttlMs) => ttlMs !== undefined);
+  }
+
+  /**
+   * Resolves to the remaining time to live of `key` in milliseconds: `Infinity` if it does not
+   * expire, and undefined on a miss. Does not transfer the value. Counts as an access.
+   */
+  ttl(key: K, options?: CallOptions): Promise<number | undefined> {
+    const read = this.#view.reads.ttlReader(options);
+    return this.#submitter.call(
+      () => metaRequest(this.#view.key(key), options),
+      read,
+      options,
+      true,
+    );
+  }
+
+  /**
+   * Read-through get: on a miss, calls `load` and stores its result unless that is undefined.
+   * One caller among all clients runs its loader, and the others get that value. A write or delete
+   * of the key meanwhile keeps it from being stored. If the cache fails, the value is still loaded.
+   * The result is the value as it is stored, also on a miss: the result of `toJSON`, if it has one.
+   * Rejects if `load` fails or exceeds `hardTimeout`, its result is a value that `set` refuses, the
+   * stored value is unreadable, or a node refuses the call, as with `ForbiddenError`.
+   */
+  getOrSet<T extends V | undefined, Own = V>(
+    key: K,
+    load: Loader<T>,
+    options?: GetOrSetOptions,
+  ): Promise<ReadBack<Own, T>> {
+    const view = this.#view;
+    const subject = { key: view.key(key), database: view.scope.database };
+    return traced(view.shared.tracer, 'getOrSet', subject, (message) =>
+      view.readThrough.read(subject.key, load, this.#codec, view.withTtl(options), message),
+    ) as Promise<ReadBack<Own, T>>;
+  }
+
+  /**
+   * Like `getOrSet` for up to 10,000 keys. `loadMissing` is called once, with the keys that are
+   * missing or stale and that no other caller is loading, and returns a `Map` or an object of their
+   * values. Resolves to the values in the order of `keys`, with undefined for those left out.
+   */
+  getOrSetMany<T extends V | undefined, Q extends K = K, Own = V>(
+    keys: Iterable<Q>,
+    loadMissing: BatchLoader<Q, T>,
+    options?: GetOrSetOptions,
+  ): Promise<(ReadBack<Own, T> | undefined)[]> {
+    const view = this.#view;
+    return traced(view.shared.tracer, 'getOrSetMany', { database: view.scope.database }, () =>
+      view.readThrough.readMany(keys, view.key, loadMissing, this.#codec, view.withTtl(options)),
+    ) as Promise<(ReadBack<Own, T> | undefined)[]>;
+  }
+
+  /**
+   * Stores a value, by default without expiry. Resolves to false if `ifAbsent`, `ifPresent` or
+   * `ifVersion` was not met. Rejects with `TooLargeError` or `NoSpaceError` if it does not fit.
+   */
+  set(key: K, value: V, given?: SetOptions & TagOptions & CallOptions): Promise<boolean> {
+    const options = this.#view.withTtl(given);
+    if (hasTags(options)) return this.#setTagged(key, value, options);
+    try {
+      const request = setRequest(this.#view.key(key), this.#codec.encode(value), options);
+      return this.#submitter.submitWrite(request, readApplied, options);
+    } catch (error) {
+      return Promise.reject(error);
+    }
+  }
+
+  async #setTagged(
+    key: K,
+    value: V,
+    { tags, ...options }: SetOptions & TagOptions & CallOptions,
+  ): Promise<boolean> {
+    const request = setRequest(this.#view.key(key), this.#codec.encode(value), options);
+    // The caller may reuse its buffers while the tokens are read.
+    copyArguments(request);
+    return this.#writeTagged([request.key as Key], tags, options, (call, tokens) =>
+      this.#submitter.submitWrite(withTags(request, tokens), readApplied, call),
+    );
+  }
+
+  #writeTagged<T>(
+    keys: readonly Key[],
+    tags: TagOptions['tags'],
+    options: SetOptions & CallOptions,
+    send: (options: CallOptions, tokens: TagSnapshot) => Promise<T>,
+  ): Promise<T> {
+    const tokens = this.#view.tags.tokensForWrite(tags, options);
+    if (tokens instanceof Promise) return this.#submitter.holdWrite(keys, tokens, options, send);
+    return send(options, tokens);
+  }
+
+  /** Like `set`, but resolves to `{ stored, reason, version, ttlMs, old }`. */
+  setWithMeta<T extends V = V>(
+    key: K,
+    value: V,
+    options?: SetWithMetaOptions & CallOptions,
+  ): Promise<SetResult<T>> {
+    const build = (): Request =>
+      setRequest(this.#view.key(key), this.#codec.encode(value), this.#view.withTtl(options), true);
+    return this.#write(build, this.#codec.readSetWithMeta<T>, options);
+  }
+
+  /** Turns all entries of the database that have any of `tags` into misses, in any namespace. */
+  invalidateTags(tags: readonly string[], options?: CallOptions): Promise<void> {
+    // A pending load may have read one of the tags, so later callers must not join it.
+    this.#view.shared.flights.invalidate(undefined);
+    return this.#view.tags.invalidate(tags, options);
+  }
+
+  /** Call it before computing a value, and pass the result to `set` as `tags`. */
+  snapshotTags(tags: readonly string[], options?: CallOptions): Promise<TagSnapshot> {
+    return this.#view.tags.snapshot(tags, options);
+  }
+
+  /** Deletes a key. Resolves to false if it was absent or `ifVersion` did not match. */
+  del(key: K, options?: DelOptions & CallOptions): Promise<boolean> {
+    return this.#write(() => delRequest(this.#view.key(key), options), readApplied, options);
+  }
+
+  /** Like `del`, but resolves to `{ deleted, reason, version, old }`. */
+  delWithMeta<T extends V = V>(
+    key: K,
+    options?: DelWithMetaOptions & CallOptions,
+  ): Promise<DelResult<T>> {
+    const build = (): Request => delRequest(this.#view.key(key), options, true);
+    return this.#write(build, this.#codec.readDelWithMeta<T>, options);
+  }
+
+  /**
+   * Sets the expiry of a key to a TTL (milliseconds or a string such as `'10m'`), a `Date`, or
+   * `'never'`. Resolves to false if the key is absent or `ifVersion` did not match.
+   */
+  touch(key: K, ttl: Ttl | Date, options?: TouchOptions & CallOptions): Promise<boolean> {
+    return this.#submitter.call(
+      () => touchRequest(this.#view.key(key), ttl, options),
+      readApplied,
+      options,
+    );
+  }
+
+  /**
+   * Atomically adds `delta` (default 1) to a signed 64-bit counter and resolves to the new value,
+   * as a bigint if `delta` is one. An absent counter starts at `initial` (default 0); expiry
+   * options apply only then. Rejects with `NotANumberError`, `CounterOverflowError` or
+   * `UnsafeIntegerError`.
+   */
+  incr<D extends number | bigint = number, P extends boolean = false>(
+    key: K,
+    delta?: D,
+    options?: IncrOptions<P> & CallOptions,
+  ): Promise<Counter<D> | Absent<P>> {
+    return this.#increment(key, delta ?? 1, options) as Promise<Counter<D> | Absent<P>>;
+  }
+
+  /** Like `incr`, but subtracts `delta`. */
+  decr<D extends number | bigint = number, P extends boolean = false>(
+    key: K,
+    delta?: D,
+    options?: IncrOptions<P> & CallOptions,
+  ): Promise<Counter<D> | Absent<P>> {
+    return this.#increment(key, negate(delta ?? 1), options) as Promise<Counter<D> | Absent<P>>;
+  }
+
+  #increment(
+    key: K,
+    delta: number | bigint,
+    options: (IncrOptions & CallOptions) | undefined,
+  ): Promise<number | bigint | undefined> {
+    const read: ReadResult<number | bigint | undefined> =
+      typeof delta === 'bigint' ? readBigCounter : readCounter;
+    return this.#write(
+      () => incrRequest(this.#view.key(key), delta, this.#view.withTtl(options)),
+      read,
+      options,
+    );
+  }
+
+  /** Counts a call in a fixed window, and resolves to `{ allowed, count, remaining, resetMs }`. */
+  rateLimit(key: K, options: limiter.RateLimitOptions): Promise<limiter.RateLimitResult> {
+    const read = limiter.rateLimitReader(options?.limit);
+    return this.#write(() => limiter.rateLimitRequest(this.#view.key(key), options), read, options);
+  }
+
+  /**
+   * Resolves to `{ values, context }`: the values of a key that `putSibling` wrote concurrently,
+   * and the context that replaces them. A miss has no values and the context `''`. Rejects with
+   * `WrongTypeError` for a plain value, and with `WrongStrategyError` unless the cluster is
+   * multi-master.
+   */
+  getSiblings<T extends V = V>(key: K, options?: CallOptions): Promise<Siblings<T>> {
+    const read = this.#codec.readSiblings<T>;
+    return this.#submitter.call(
+      () => getSiblingsRequest(this.#view.key(key), options),
+      read,
+      options,
+      true,
+    );
+  }
+
+  /**
+   * Stores a value in place of the siblings that `context` was read with; all others stay. The
+   * context `''` replaces none, and the value `undefined` only deletes. By default there is no
+   * expiry. Rejects like `getSiblings`, or with `BadContextError`, `TooManySiblingsError` (more
+   * than 32) or `TooLargeError` (all siblings together); the key is then unchanged.
+   */
+  putSibling(
+    key: K,
+    value: V | undefined,
+    context: string,
+    options?: Expiry & CallOptions,
+  ): Promise<void> {
+    const encode = (): unknown => (value === undefined ? value : this.#codec.encode(value));
+    return this.#write(
+      () => putSiblingRequest(this.#view.key(key), encode(), context, this.#view.withTtl(options)),
+      readOk,
+      options,
+    );
+  }
+
+  /** Resolves to the values of `keys` in the same order, with undefined for each miss. */
+  async getMany<T extends V = V>(
+    keys: Iterable<K>,
+    options?: CallOptions,
+  ): Promise<(T | undefined)[]> {
+    const batch = new GetBatch(keys, options, this.#view);
+    const { near } = this.#view.scope;
+    if (near?.shouldSplit(batch, options, this.#submitter.policy(options, true).level))
+      return Promise.all(batch.keys.map((key) => this.#get<T>(key, options)));
+    return this.#batch(batch, options) as Promise<(T | undefined)[]>;
+  }
+
+  /**
+   * Stores `[key, value]` pairs, such as a `Map`, with the same options, and resolves to the number
+   * stored. Not atomic: if one write fails the promise rejects, and others may have been applied.
+   * Do not modify the keys or values until the promise settles.
+   */
+  async setMany(
+    entries: Iterable<readonly [K, V]>,
+    given?: SetOptions & TagOptions & CallOptions,
+  ): Promise<number> {
+    const all = this.#view.withTtl(given);
+    if (!hasTags(all)) return this.#batch(setBatch(entries, all, this.#view), all);
+    const { tags, ...options } = all;
+    const batch = setBatch(entries, options, this.#view);
+    return this.#writeTagged(batch.keys, tags, options, (call, tokens) =>
+      this.#batch(batch.withTags(tokens), call),
+    );
+  }
+
+  /** Deletes many keys, not atomically. Resolves to the number deleted. */
+  async delMany(keys: Iterable<K>, options?: DelOptions & CallOptions): Promise<number> {
+    return this.#batch(delBatch(keys, options, this.#view), options);
+  }
+
+  /**
+   * Iterates over the keys of all nodes, in no particular order. A key that exists throughout the
+   * scan is returned at least once; duplicates are possible. `timeoutMs` applies to each page.
+   * A namespace yields its keys without the prefix. Invalid UTF-8 becomes U+FFFD, so use
+   * `scanBytes` for binary keys.
+   */
+  scan(options?: KeyScanOptions): AsyncGenerator<string, void, undefined> {
+    return scanNames(this.#view, options, readText);
+  }
+
+  /** Like `scan`, but yields keys as bytes. */
+  scanBytes(options?: KeyScanOptions): AsyncGenerator<Uint8Array, void, undefined> {
+    return scanNames(this.#view, options, (key) => key);
+  }
+
+  /** Like `Submitter.call`, but also invalidates pending `getOrSet` loads of the affected keys. */
+  #write<T>(build: () => Request, read: ReadResult<T>, options?: CallOptions): Promise<T> {
+    return rejectOnThrow(() => this.#submitter.submitWrite(build(), read, options));
+  }
+
+  async #batch<T>(batch: Batch<T>, options: CallOptions | undefined): Promise<T> {
+    return batch.keys.length === 0 ? batch.result() : this.#submitter.submitBatch(batch, options);
+  }
+}
+
+/** The keys with one prefix, as a typed view of a client. Create it with `namespace`. */
+export class Namespace<V = unknown> extends Keyspace<V, NamespaceKey> {
+  readonly #view: View;
+
+  constructor(view: View) {
+    super(view);
+    this.#view = view;
+  }
+
+  /** The prefix of its keys, without the last colon. */
+  get name(): string {
+    return this.#view.name;
+  }
+
+  /**
+   * Deletes the keys of the namespace and of those within it, and keeps the loads in progress from
+   * being stored. It scans the database, so it is not atomic. `timeoutMs` applies to each page.
+   */
+  async clear(options?: CallOptions): Promise<void> {
+    checkCallOptions(options);
+    await this.#view.shared.held.whenSent();
+    try {
+      await this.#deleteListed(FLAG_WITH_LEASES, options);
+    } catch (error) {
+      // A node of an earlier release cannot list leases.
+      if (!(error instanceof BadRequestError)) throw error;
+      await this.#deleteListed(0, options);
+    }
+  }
+
+  async #deleteListed(flags: number, options: CallOptions | undefined): Promise<void> {
+    const page: Uint8Array[] = [];
+    const scan = { ...options, pageSize: CLEAR_PAGE_KEYS };
+    for await (const name of scanNames(this.#view, scan, (bytes) => bytes, flags)) {
+      // The key that equals the prefix has no name in the namespace.
+      if (name.length > 0) page.push(name);
+      if (page.length === CLEAR_PAGE_KEYS) await this.delMany(page.splice(0), options);
+    }
+    await this.delMany(page, options);
+  }
+}

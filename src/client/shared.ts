@@ -1,0 +1,74 @@
+/** The connections and caches that a client shares with all of its views. */
+import { ignore } from '../base/ignore.js';
+import { SharedTimers } from '../base/sharedTimers.js';
+import { Counters } from '../loading/counters.js';
+import { Flights } from '../loading/readThrough.js';
+import { ClosedError } from '../protocol/errors.js';
+import { parseAddress, requireTls } from './address.js';
+import type { PendingSnapshots } from './caching/tags.js';
+import { ControlPath } from './controlPath.js';
+import { HeldWrites } from './heldWrites.js';
+import type { LockDeps } from './lock.js';
+import { NearCaches } from './nearCache/nearCaches.js';
+import { type ClientOptions, resolveOptions } from './options.js';
+import { PubSubConnection } from './pubSub.js';
+import { sessionOf } from './readYourWrites.js';
+import { Router } from './routing/router.js';
+import type { ClientContext, Runtime } from './runtime.js';
+import type { Tracer } from './tracing.js';
+import { ChangeStreams } from './watch/changeStreams.js';
+
+export class Shared {
+  readonly context: ClientContext;
+  readonly router: Router;
+  readonly control: ControlPath;
+  readonly changes: ChangeStreams;
+  readonly nearCaches: NearCaches;
+  readonly tracer: Tracer | undefined;
+  readonly lockDeps: LockDeps;
+  readonly timers: SharedTimers;
+  readonly held: HeldWrites;
+  readonly flights = new Flights();
+  readonly pendingSnapshots: PendingSnapshots = new Set();
+  /** By the name of the namespace; '' for the client's own calls. */
+  readonly counters = new Map<string, Counters>();
+  #pubSub: PubSubConnection | undefined;
+
+  /** Throws `InvalidArgumentError` for a bad URL or option. */
+  constructor(urls: readonly string[], options: ClientOptions, runtime: Runtime) {
+    const addresses = urls.map((url) => parseAddress(url));
+    const token = addresses.find((address) => address.token !== undefined)?.token;
+    const context = { ...resolveOptions(options, token), ...runtime };
+    if (options.tls !== undefined) addresses.forEach(requireTls);
+    const seeds = addresses.map(({ url }) => url);
+    this.context = context;
+    this.router = new Router(seeds, context, sessionOf(context));
+    this.control = new ControlPath(this.router);
+    this.changes = new ChangeStreams(this.router);
+    this.nearCaches = new NearCaches(this.router, this.changes);
+    this.tracer = runtime.createTracer?.(seeds[0] ?? '');
+    this.lockDeps = { ...context, control: this.control, tracer: this.tracer, held: new Set() };
+    this.timers = new SharedTimers(context.clock, context.timers);
+    this.held = new HeldWrites({ clock: context.clock, timers: this.timers });
+  }
+
+  countersOf(name: string): Counters {
+    const counters = this.counters.get(name) ?? new Counters();
+    this.counters.set(name, counters);
+    return counters;
+  }
+
+  /** Connects on first use. */
+  pubSub(): PubSubConnection {
+    if (this.router.closed) throw new ClosedError();
+    this.#pubSub ??= new PubSubConnection(this.router);
+    return this.#pubSub;
+  }
+
+  close(drainMs: number): Promise<void> {
+    for (const lock of this.lockDeps.held) void lock.release();
+    const routers = [this.router.close(drainMs), this.control.close(drainMs)];
+    const closing = Promise.all([...routers, this.changes.close()]).then(ignore);
+    return this.#pubSub?.close(drainMs).then(() => closing) ?? closing;
+  }
+}

@@ -1,0 +1,213 @@
+/**
+ * What the calls of a client or a namespace have in common: the prefix of their keys, their
+ * serializer and defaults, and the parts that send them. All views of a client share its
+ * connections.
+ */
+import { DATABASE_RULE, isDatabase } from '../base/databases.js';
+import { rejectOnThrow } from '../base/promises.js';
+import { ReadThrough } from '../loading/readThrough.js';
+import type { Expiry, Key, Ttl } from '../protocol/apiTypes.js';
+import { checkOptions, optionNames } from '../protocol/arguments.js';
+import { type Codec, codecOf } from '../protocol/codec.js';
+import { isRead } from '../protocol/commands.js';
+import type { ConsistencyLevel } from '../protocol/consistencyLevel.js';
+import { InvalidArgumentError } from '../protocol/errors.js';
+import { parseTtl } from '../protocol/requestBuilders.js';
+import { readApplied } from '../protocol/results.js';
+import type { SerializerOption } from '../protocol/serializer.js';
+import { requireWellFormed, textBytes } from '../protocol/text.js';
+import { Reads } from './caching/reads.js';
+import { type Send, Tags } from './caching/tags.js';
+import { safeListener } from './events.js';
+import type { NearCache } from './nearCache/nearCache.js';
+import { type NearCacheOptions, resolveNearCacheOptions } from './nearCache/options.js';
+import { timeoutOf } from './options.js';
+import { parseCall, readReply } from './redisCall.js';
+import type { Shared } from './shared.js';
+import type { ReadResult } from './singleCall.js';
+import { type Scope, Submitter } from './submitter.js';
+
+/** Options of `namespace`. Each defaults to that of the client or namespace it is called on. */
+export interface NamespaceOptions<V = unknown> {
+  /** The TTL of every write that sets no expiry itself. */
+  readonly ttl?: Ttl | undefined;
+  /** The database of its keys and tags, 0 to 15. */
+  readonly database?: number | undefined;
+  readonly level?: ConsistencyLevel | undefined;
+  readonly serializer?: SerializerOption<V> | undefined;
+  /** `true` or options give the namespace a near cache of its own; with `false` it uses none. */
+  readonly nearCache?: boolean | NearCacheOptions | undefined;
+}
+
+interface ViewSettings extends Omit<Scope, 'counters'> {
+  /** Empty for the client itself. */
+  readonly name: string;
+  readonly codec: Codec;
+  /** Undefined if writes do not expire by default. */
+  readonly ttlMs: number | undefined;
+}
+
+const OPTIONS = optionNames<NamespaceOptions>({
+  ttl: true,
+  database: true,
+  level: true,
+  serializer: true,
+  nearCache: true,
+});
+const SEPARATOR = ':';
+
+export class View {
+  readonly shared: Shared;
+  readonly name: string;
+  readonly prefix: string;
+  readonly codec: Codec;
+  /** The default TTL in milliseconds. */
+  readonly ttl: number | undefined;
+  readonly scope: Scope;
+  readonly submitter: Submitter;
+  readonly tags: Tags;
+  readonly reads: Reads;
+  readonly #settings: ViewSettings;
+  readonly #defaultExpiry: Expiry;
+  #readThrough: ReadThrough | undefined;
+
+  constructor(shared: Shared, settings: ViewSettings) {
+    const { name, database, level, near } = settings;
+    this.#settings = settings;
+    this.shared = shared;
+    this.name = name;
+    this.prefix = name === '' ? '' : name + SEPARATOR;
+    this.codec = settings.codec;
+    this.ttl = settings.ttlMs;
+    this.#defaultExpiry = { ttl: this.ttl };
+    this.scope = { database, level, near, counters: shared.countersOf(name) };
+    const submitter = new Submitter(shared, this.scope);
+    this.submitter = submitter;
+    this.tags = this.#tagsOf((request, read, options) =>
+      isRead(request.opcode)
+        ? submitter.call(() => request, read, options, true)
+        : rejectOnThrow(() => submitter.submitWrite(request, read, options)),
+    );
+    this.reads = new Reads(this.tags, this.codec, this.scope.counters);
+  }
+
+  /** The view of a new client. */
+  static of(shared: Shared, codec: Codec): View {
+    const { database, level, nearCache } = shared.context;
+    const near = nearCache && shared.nearCaches.open(database, nearCache);
+    return new View(shared, { name: '', codec, ttlMs: undefined, database, level, near });
+  }
+
+  withCodec(codec: Codec): View {
+    return new View(this.shared, { ...this.#settings, codec });
+  }
+
+  /** Throws `InvalidArgumentError`. */
+  namespace(ownName: string, options: NamespaceOptions = {}): View {
+    if (typeof ownName !== 'string' || ownName === '' || ownName.endsWith(SEPARATOR)) {
+      throw new InvalidArgumentError(
+        "a namespace needs a name without a colon at its end, such as 'product'",
+      );
+    }
+    requireWellFormed(ownName);
+    checkOptions(options, OPTIONS);
+    const parent = this.#settings;
+    const { database = parent.database, level = parent.level, ttl, serializer } = options;
+    if (!isDatabase(database)) throw new InvalidArgumentError(`database must be ${DATABASE_RULE}`);
+    const name = this.prefix + ownName;
+    const ttlMs = ttl === undefined ? parent.ttlMs : parseTtl(ttl);
+    const codec = serializer === undefined ? parent.codec : codecOf(serializer);
+    const near = this.#nearCacheOf(name + SEPARATOR, database, options.nearCache);
+    return new View(this.shared, { name, codec, ttlMs, database, level, near });
+  }
+
+  #nearCacheOf(
+    prefix: string,
+    database: number,
+    option: NamespaceOptions['nearCache'],
+  ): NearCache | undefined {
+    const { near } = this.scope;
+    if (option === undefined) return near?.database === database ? near : undefined;
+    if (option === false) return undefined;
+    const settings = resolveNearCacheOptions(option === true ? {} : option);
+    return this.shared.nearCaches.open(database, { ...settings, prefix: prefix + settings.prefix });
+  }
+
+  /**
+   * The key in the cache for a name. An invalid name is returned as it is, for the request builders
+   * to refuse, so that `undefined` never becomes `product:undefined`.
+   */
+  readonly key = (name: Key | number | bigint): Key => {
+    const { prefix } = this;
+    if (prefix === '') return name as Key;
+    if (typeof name === 'string') return name === '' ? name : prefix + name;
+    if (typeof name === 'bigint' || Number.isSafeInteger(name)) return prefix + name;
+    if (!(name instanceof Uint8Array) || name.length === 0) return name as Key;
+    const start = textBytes(prefix);
+    const key = new Uint8Array(start.length + name.length);
+    key.set(start);
+    key.set(name, start.length);
+    return key;
+  };
+
+  /** Adds the default TTL to the options of a write, unless they decide its expiry. */
+  withTtl<O extends Expiry & { readonly keepTtl?: boolean | undefined }>(
+    options: O | undefined,
+  ): O | undefined {
+    if (this.ttl === undefined) return options;
+    if (options === undefined) return this.#defaultExpiry as O;
+    if (typeof options !== 'object' || options === null) return options;
+    const isSet = options.ttl !== undefined || options.expiresAt !== undefined || options.keepTtl;
+    return isSet ? options : { ...options, ttl: this.ttl };
+  }
+
+  /** Runs a Redis command. Its keys must have the prefix already. */
+  command<T>(name: string, rest: readonly unknown[], readOnly: boolean): Promise<T> {
+    return rejectOnThrow(() => {
+      const { args, request, options } = parseCall(name, rest);
+      const read: ReadResult<T> = (response) => readReply(response, options?.bytes === true) as T;
+      const policy = this.submitter.policy({ ...options, retryWrites: false }, readOnly);
+      // Any argument may be a key that the command writes.
+      if (!readOnly) for (const argument of args) this.shared.flights.invalidate(argument);
+      return this.submitter.submit(request, read, options, policy);
+    });
+  }
+
+  #tagsOf(send: Send): Tags {
+    const { context, pendingSnapshots } = this.shared;
+    return new Tags({ context, send, pendingSnapshots, near: this.scope.near });
+  }
+
+  get readThrough(): ReadThrough {
+    this.#readThrough ??= this.#createReadThrough();
+    return this.#readThrough;
+  }
+
+  #createReadThrough(): ReadThrough {
+    const { submitter } = this;
+    const { context, timers, tracer, control, changes, flights } = this.shared;
+    const { database, level, near, counters } = this.scope;
+    const submit: Send = (request, read, options) => submitter.failFast(request, read, options);
+    const emit = safeListener(context.onEvent);
+    return new ReadThrough(
+      {
+        clock: context.clock,
+        random: context.random,
+        timers,
+        counters,
+        tags: this.#tagsOf(submit),
+        trace: tracer && ((key, load) => tracer.trace('load', { key, database }, load)),
+        submit,
+        store: (request, options) => submitter.call(() => request, readApplied, options),
+        renew: (request, options) => {
+          const policy = submitter.policy(options, false);
+          return control.submit(request, readApplied, policy, timeoutOf(context, options));
+        },
+        onStoreFailed: (key, error) => emit({ type: 'storeFailed', key, error }),
+        watchKey: (key, wake) => changes.watchKey(key, wake, database),
+      },
+      flights,
+      `${database} ${level} ${near !== undefined}`,
+    );
+  }
+}

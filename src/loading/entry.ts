@@ -1,0 +1,44 @@
+/** Reads and writes of an entry that may have tags. */
+import type { Key, Meta } from '../protocol/apiTypes.js';
+import { ValueError } from '../protocol/errors.js';
+import type { Request } from '../protocol/request.js';
+import { getRequest } from '../protocol/requestBuilders.js';
+import type { ResponseReader } from '../protocol/responseReader.js';
+import { readExists } from '../protocol/results.js';
+import {
+  decodeTaggedEntry,
+  encodeTaggedEntry,
+  type TaggedEntry,
+  type TagSnapshot,
+} from '../protocol/taggedEntry.js';
+import { TYPE_TAGGED } from '../protocol/wire.js';
+
+export const NO_TAGS: TagSnapshot = new Map();
+
+/** Builds a GET that accepts a plain value and a tagged entry. */
+export function entryRequest(key: Key, options?: object): Request {
+  const request = getRequest(key, true, options);
+  request.encoding = TYPE_TAGGED;
+  return request;
+}
+
+/** Copies the item of a response. A plain value becomes an entry without tags. */
+export function entryOf(response: ResponseReader): Meta<TaggedEntry> {
+  const { encoding } = response;
+  const bytes = response.body();
+  const value =
+    encoding === TYPE_TAGGED ? decodeTaggedEntry(bytes) : { tags: NO_TAGS, encoding, value: bytes };
+  if (value === undefined) throw new ValueError('the stored tagged entry is malformed');
+  return { value, version: response.version() ?? 0n, ttlMs: response.ttlMs() };
+}
+
+export function readEntry(response: ResponseReader): Meta<TaggedEntry> | undefined {
+  return readExists(response) ? entryOf(response) : undefined;
+}
+
+/** Turns the value of a write into a tagged entry. */
+export function withTags(request: Request, tags: TagSnapshot): Request {
+  if (tags.size === 0) return request;
+  const value = encodeTaggedEntry(tags, request.value ?? '', request.encoding ?? 0);
+  return { ...request, encoding: TYPE_TAGGED, value };
+}

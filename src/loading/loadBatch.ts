@@ -1,0 +1,125 @@
+/**
+ * The loader of a `getOrSetMany`. Each key has an attempt of its own, as in `getOrSet`, and the
+ * loader is called when every attempt has either asked for a value or said that it needs none now.
+ *
+ * A key that another caller is loading is not waited for, or two batches could wait for each other.
+ * If that load fails, the key is passed to a further call.
+ */
+import { withResolvers } from '../base/promises.js';
+import type { Key } from '../protocol/apiTypes.js';
+import { InvalidArgumentError } from '../protocol/errors.js';
+import { mapKeyOf } from '../protocol/mapKey.js';
+import type { CacheAsideDeps, Load } from './cacheAside.js';
+import type { EntryControls, LoadContext } from './loadContext.js';
+
+/** The second argument of the loader of `getOrSetMany`. It may be destructured. */
+export interface BatchLoadContext<K> {
+  /** Aborts at the `hardTimeout`. */
+  readonly signal: AbortSignal;
+  /** Decides how the value of one of the keys is stored. Throws for any other key. */
+  readonly entry: (key: K) => EntryControls;
+}
+
+/** The values by key. Nothing is stored for a key that is left out. */
+export type LoadedValues<K, T> = ReadonlyMap<K, T> | { readonly [key: string]: T };
+
+/** Computes the missing values of a `getOrSetMany`. */
+export type BatchLoader<K = Key, T = unknown> = (
+  keys: K[],
+  context: BatchLoadContext<K>,
+) => LoadedValues<K, T> | PromiseLike<LoadedValues<K, T>>;
+
+interface Wanted<K> {
+  readonly key: K;
+  readonly context: LoadContext;
+  readonly resolve: (value: unknown) => void;
+  readonly reject: (error: unknown) => void;
+}
+
+/** A database may return the id 7 for the key '7'. */
+const idOf = (key: unknown): string => (key instanceof Uint8Array ? mapKeyOf(key) : String(key));
+
+/** An array is refused: a query leaves out the rows that it lacks, and has an order of its own. */
+function valuesById(values: unknown): Map<string, unknown> {
+  const type = Object.prototype.toString.call(values);
+  if (type === '[object Object]') return new Map(Object.entries(values as object));
+  if (type === '[object Map]')
+    return new Map(Array.from(values as Map<unknown, unknown>, ([key, it]) => [idOf(key), it]));
+  throw new InvalidArgumentError(
+    'the loader must return a Map or an object with the values by key, ' +
+      'such as new Map(rows.map((row) => [row.id, row]))',
+  );
+}
+
+export class LoadBatch<K> {
+  readonly #deps: CacheAsideDeps;
+  readonly #load: BatchLoader<K>;
+  #undecided: number;
+  readonly #wanted: Wanted<K>[] = [];
+
+  /** `size` is the number of calls of `add`. */
+  constructor(deps: CacheAsideDeps, load: BatchLoader<K>, size: number) {
+    this.#deps = deps;
+    this.#load = load;
+    this.#undecided = size;
+  }
+
+  /** Returns the loader of one key. */
+  add(key: K): Pick<Load, 'load' | 'onNoLoad'> {
+    let isDecided = false;
+    const decide = (): void => {
+      if (isDecided) return;
+      isDecided = true;
+      if (--this.#undecided === 0) void this.#run();
+    };
+    const load = (context: LoadContext): Promise<unknown> => {
+      const { promise, resolve, reject } = withResolvers<unknown>();
+      const isFirst = this.#wanted.push({ key, context, resolve, reject }) === 1;
+      if (isFirst && this.#undecided === 0) this.#deps.timers.soon(() => void this.#run());
+      decide();
+      return promise;
+    };
+    return { load, onNoLoad: decide };
+  }
+
+  async #run(): Promise<void> {
+    const wanted = this.#wanted.splice(0);
+    if (wanted.length === 0) return;
+    const { clock, counters, trace } = this.#deps;
+    const startMs = clock.monotonicMs();
+    try {
+      const byId = new Map(wanted.map((it) => [idOf(it.key), it]));
+      const keys = Array.from(byId.values(), ({ key }) => key);
+      const context = contextOf(wanted, byId);
+      const load = async (): Promise<unknown> => this.#load(keys, context);
+      const values = valuesById(await (trace ? trace(undefined, load) : load()));
+      counters.countLoad(clock.monotonicMs() - startMs, false);
+      for (const it of wanted) {
+        const id = idOf(it.key);
+        // Two attempts can want a key that was given twice. One of them has the loader's decisions.
+        if (byId.get(id) !== it) it.context.skip();
+        it.resolve(values.get(id));
+      }
+    } catch (error) {
+      counters.countLoad(clock.monotonicMs() - startMs, true);
+      for (const { reject } of wanted) reject(error);
+    }
+  }
+}
+
+function contextOf<K>(
+  wanted: readonly Wanted<K>[],
+  byId: ReadonlyMap<string, Wanted<K>>,
+): BatchLoadContext<K> {
+  return {
+    /** The first key is the first to time out. */
+    get signal() {
+      return (wanted[0] as Wanted<K>).context.signal;
+    },
+    entry: (key) => {
+      const context = byId.get(idOf(key))?.context;
+      if (context !== undefined) return context;
+      throw new InvalidArgumentError('entry needs one of the keys that the loader was given');
+    },
+  };
+}
