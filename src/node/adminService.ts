@@ -26,6 +26,7 @@ import type { StandaloneVersion } from '../admin/versionRaise.js';
 import { systemClock } from '../base/clock.js';
 import { databasesIn, maskOfModes } from '../base/databases.js';
 import { messageOf } from '../base/errors.js';
+import { parseHostPort } from '../base/hosts.js';
 import { systemRuntime } from '../base/runtime.js';
 import { shareRuns } from '../base/sharedRuns.js';
 import { sumOf } from '../base/sum.js';
@@ -48,12 +49,14 @@ import {
 import { recentSection, type StatsDocument, statsDocument } from '../metrics/stats.js';
 import { StatusError } from '../protocol/errors.js';
 import { STATUS } from '../protocol/status.js';
+import { coversHost } from '../security/tlsFiles.js';
 import {
   PointInTimeSource,
   type PointInTimeSourceDeps,
 } from '../server/backup/pointInTimeSource.js';
 import type { ServerThread } from '../server/serverThread.js';
 import { ChangeError } from '../topology/change.js';
+import { clientAddressOf, membersOf } from '../topology/topology.js';
 import { AdminQueue } from './adminQueue.js';
 import type { Supervisor } from './supervisor.js';
 
@@ -308,6 +311,13 @@ export class AdminService {
     return { ...statsDocument(this.#sources), recent, incomplete };
   }
 
+  #certificateCoversHost(): boolean | undefined {
+    const { tls, cluster } = this.#sources;
+    const self = membersOf(cluster?.view.topology).find(({ id }) => id === cluster?.view.self);
+    const address = self && parseHostPort(clientAddressOf(self));
+    return tls && address && coversHost(tls.current, address.host);
+  }
+
   /** The summary that other nodes request for the cluster status. */
   #nodeStats(): NodeStats {
     const { store, keys, uptimeMs, quotaUsage } = this.#sample();
@@ -328,6 +338,7 @@ export class AdminService {
       durableIssue: peers?.durable?.status().issue,
       clockIssue: peers?.clockIssue,
       diskIssue: log?.issue,
+      certificateCoversHost: this.#certificateCoversHost(),
       ...this.#quotaHealth.report(quotaUsage, systemClock.monotonicMs()),
       threadIssue: isStuck ? 'has a stuck I/O thread, and ignores its peers' : undefined,
       remotes: peers?.remotes?.reports(),

@@ -429,6 +429,8 @@ describe('a cluster of three', () => {
 
     writeCertificate(folder, 'last', misnamed);
     await expect.poll(() => firstAttempt(last, { ca })).toContain('altnames');
+    const status = async () => (await call(nodes[0] as TestServer, '/cache/cluster/status')).body;
+    await expect.poll(status).toMatch(/"degraded".*the TLS certificate of n2 is not valid/);
     const later = follow();
     await Promise.all(keys.map((key) => later.get(key)));
     await expect.poll(() => outcomes.get(`${last}/v1`)).toContain('altnames');
