@@ -292,6 +292,8 @@ export const L_SAMPLE_HITS: u32 = 760;
 export const L_SAMPLE_MISSES: u32 = 764;
 /** Scratch for decimal text. */
 export const L_TEXT: u32 = 768;
+/** The keys with a TTL, an i32 for each database: see `quota.ts`. */
+export const L_EXPIRING_KEYS: u32 = 960;
 /** The current batch: 64 request slots, see `slot.ts`. */
 export const L_BATCH: u32 = 1024;
 /** The lane's counters for each database: see `quota.ts`. */

@@ -14,6 +14,7 @@
  *
  *   counters, per lane and database   0 bytes i64 | 8 bytes without a TTL i64 | 16 evictions u64
  *                                     24 keys i32 | 28 refused writes u32
+ *   L_EXPIRING_KEYS + 4 * database    keys with a TTL i32
  *
  * The host may change the quotas at any time. It stores their sizes first, and then H_QUOTAS,
  * whose three masks a lane reads together:
@@ -22,7 +23,8 @@
  */
 import { databaseOf } from "../base/database";
 import {
-  H_QUOTAS, H_QUOTA_BYTES, H_QUOTA_SLACK, L_DATABASES, laneAt, lanes, packedBytesMax, sumOverLanes,
+  H_QUOTAS, H_QUOTA_BYTES, H_QUOTA_SLACK, L_DATABASES, L_EXPIRING_KEYS, laneAt, lanes,
+  packedBytesMax, sumOverLanes,
 } from "../base/layout";
 import {
   ITEM_HEADER_BYTES, ITEM_LIFETIME, LIFETIME_NONE, itemDatabase, itemKeyLength, itemKind,
@@ -74,6 +76,17 @@ function add<T extends number>(at: u32, n: T): void {
 }
 
 @inline
+function countExpiring(database: u32, n: i32): void {
+  if (n != 0) add<i32>(laneAt + L_EXPIRING_KEYS + (database << 2), n);
+}
+
+@inline
+function countKey(database: u32, item: u32, sign: i32): void {
+  add<i32>(countersOf(database) + DATABASE_KEYS, sign);
+  if (!isPersistent(item)) countExpiring(database, sign);
+}
+
+@inline
 function includes(mask: u32, database: u32): bool {
   return ((mask >> database) & 1) != 0;
 }
@@ -121,29 +134,32 @@ function chargeOfLarge(item: u32, bytes: u32): i64 {
 /** Counts an item of `bytes` that entered the table (`sign` 1) or left it (-1). */
 @inline
 export function chargeDatabase(item: u32, bytes: u32, sign: i32): void {
-  const at = countersOf(itemDatabase(item));
+  const database = itemDatabase(item);
+  const at = countersOf(database);
   const charge = chargeOf(item, bytes) * sign;
   add<i64>(at + DATABASE_BYTES, charge);
   if (isPersistent(item)) add<i64>(at + DATABASE_PERSISTENT, charge);
-  add<i32>(at + DATABASE_KEYS, sign);
+  countKey(database, item, sign);
 }
 
 /** Like two calls of `chargeDatabase`, for items with short keys that are no large collections. */
 @inline
 export function chargeOverwrite(old: u32, oldBytes: u32, item: u32, bytes: u32): void {
-  const at = countersOf(databaseOf(old + ITEM_HEADER_BYTES, shortKeyLength(old)));
+  const database = databaseOf(old + ITEM_HEADER_BYTES, shortKeyLength(old));
+  const at = countersOf(database);
   const added = select<u32>(bytes + ENTRY_CHARGE, 0, isPersistent(item));
   const removed = select<u32>(oldBytes + ENTRY_CHARGE, 0, isPersistent(old));
   add<i64>(at + DATABASE_BYTES, i32(bytes - oldBytes));
   add<i64>(at + DATABASE_PERSISTENT, i32(added - removed));
+  countExpiring(database, i32(isPersistent(old)) - i32(isPersistent(item)));
 }
 
 /** Like `chargeDatabase`, for an item with any of ITEM_SPECIAL_FLAGS. */
 export function chargeSpecial(item: u32, sign: i32): void {
   if (isBuildDraft(item)) return;
   if (usesQuota(item)) chargeDatabase(item, itemFootprint(item), sign);
-  else if (isStub(item)) add<i32>(countersOf(itemDatabase(item)) + DATABASE_KEYS, sign);
-  if (isDraft(item)) add<i32>(countersOf(itemDatabase(item)) + DATABASE_KEYS, -sign);
+  else if (isStub(item)) countKey(itemDatabase(item), item, sign);
+  if (isDraft(item)) countKey(itemDatabase(item), item, -sign);
 }
 
 /** A packed value has been charged for the tree that is built from it. */

@@ -133,6 +133,7 @@ export function infoFigures(now: Snapshot, reset: Snapshot | undefined, detail: 
     ...respActivity(now, reset, detail),
     memory: memorySection(now),
     databases: databaseSections(store, quotas),
+    expiringKeys: store.databases.map(({ expiring }) => expiring),
     connections,
     cpu,
     log: log && { state: log.state, bytes: log.stats.logBytes },

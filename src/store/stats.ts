@@ -111,6 +111,8 @@ export interface MemoryUse {
 export interface DatabaseStats {
   /** Includes expired and cleared keys until they are swept. */
   readonly keys: number;
+  /** Those of `keys` that have a TTL. */
+  readonly expiring: number;
   /** The memory that counts towards a quota. */
   readonly bytes: number;
   readonly evicted: number;
@@ -234,9 +236,11 @@ function readDatabases(core: Core, words: BigUint64Array, lanes: number): Databa
       const fieldAt = database * stride + constant(field);
       return sumOf(blocks, (block) => read(block + fieldAt));
     };
+    const expiringAt = constant('L_EXPIRING_KEYS') - constant('L_DATABASES') + 4 * database;
     return {
       // A lane that only inserts or only removes wraps around, but the sum does not.
       keys: Math.max(0, sum('DATABASE_KEYS', (at) => view.getInt32(at, true)) | 0),
+      expiring: Math.max(0, sumOf(blocks, (at) => view.getInt32(at + expiringAt, true)) | 0),
       bytes: Math.max(0, sum('DATABASE_BYTES', long)),
       evicted: sum('DATABASE_EVICTED', long),
       refused: sum('DATABASE_REFUSED', (at) => view.getUint32(at, true)),

@@ -84,9 +84,19 @@ it('lets only an administrator close connections and reset the slow log', async 
   expect(await writer.call('PING')).toBe('PONG');
 });
 
+// redis_exporter 1.45 publishes `expires` as redis_db_keys_expiring.
+it('counts the keys with a TTL in INFO keyspace, as Redis 7.4 does', async () => {
+  const client = await connectAs('root');
+  await client.call('SELECT', '9');
+  await client.call('MSET', 'a', '1', 'b', '2', 'c', '3');
+  for (const key of ['a', 'b']) await client.call('EXPIRE', key, '3600');
+  expect(await client.call('INFO', 'keyspace')).toContain('db9:keys=3,expires=2,');
+  await client.call('DEL', 'a', 'b', 'c');
+});
+
 it('shows statistics only to a user who may monitor', async () => {
   const shop = await connectAs('shop');
-  expect(await root.call('INFO', 'keyspace')).toMatch(/\ndb0:keys=\d+,expires=-1,avg_ttl=-1\r\n$/);
+  expect(await root.call('INFO', 'keyspace')).toMatch(/\ndb0:keys=\d+,expires=\d+,avg_ttl=-1\r\n$/);
   expect(await shop.call('INFO')).toMatch(/redis_version:7[\s\S]*loading:0\r\n[\s\S]*role:master/);
   expect(await shop.call('INFO')).not.toMatch(/db0|used_memory/);
   expect(await root.call('CONFIG', 'GET', 'DATAB*')).toEqual(['databases', '16']);

@@ -62,7 +62,7 @@ export function describeTools(deployment: Deployment): void {
     await cli(
       [],
       keysNamed('key')
-        .map((key) => `SET ${key} 1\n`)
+        .map((key) => `SET ${key} 1 EX 3600\n`)
         .join(''),
     );
     const address = `${HOST}:${await freePort()}`;
@@ -78,6 +78,7 @@ export function describeTools(deployment: Deployment): void {
     for (const name of ['connected_clients', 'commands_processed_total', 'config_maxclients'])
       expect(metrics).toMatch(new RegExp(`^redis_${name} [1-9]`, 'm'));
     expect(metrics).toMatch(/^redis_db_keys\{db="db0"\} [1-9]/m);
+    expect(metrics).toMatch(/^redis_db_keys_expiring\{db="db0"\} [1-9]/m);
     expect(metrics).toMatch(/^redis_slowlog_length \d/m);
     expect(metrics).toMatch(/^redis_connected_clients_details\{/m);
   });

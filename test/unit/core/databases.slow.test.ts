@@ -331,3 +331,33 @@ describe('quotas', () => {
     }
   });
 });
+
+test('the keys with a TTL are counted through every kind of change', () => {
+  const keyspace = new TestKeyspace(new Rig({ memoryBytes: 16 * MIB }));
+  const random = seededRandom(seed);
+  const keys = ['a', 'b', 'c', 'long'.repeat(100)];
+  const pick = <T>(items: readonly T[]): T =>
+    items[Math.floor(random.fraction() * items.length)] as T;
+  const members = Array.from({ length: 3000 }, (_, n) => `member${n}`);
+  const changes = [
+    ['set', 1],
+    ['set', 1, 'ex', 100],
+    ['set', 'x'.repeat(100_000), 'ex', 100],
+    ['set', 2, 'keepttl'],
+    ['incr'],
+    ['expire', 100],
+    ['persist'],
+    ['del'],
+    ['rename', 'a'],
+    ['sadd', ...members],
+    ['spop'],
+  ] as const;
+  for (let step = 0; step < 1000; step++) {
+    const [command, ...args] = pick(changes);
+    keyspace.database = pick([0, 15]);
+    keyspace.run(command, pick(keys), ...args);
+    const expected = keys.filter((key) => Number(keyspace.run('ttl', key)) > 0).length;
+    const { expiring } = keyspace.rig.store.stats().databases[keyspace.database] ?? {};
+    expect(expiring, replayLine(FILE)).toBe(expected);
+  }
+});

@@ -112,12 +112,16 @@ function logFields({ log }: Figures): Fields {
   };
 }
 
-/** The store does not count TTLs, but without `expires` the Prometheus exporter reports 0 keys. */
-function keyspaceFields({ databases }: Figures): Fields {
+/** The Prometheus exporter needs all three fields, and publishes no average TTL for -1. */
+function keyspaceFields({ databases, expiringKeys }: Figures): Fields {
   return Object.fromEntries(
     databases
       .filter(({ keys }) => keys > 0)
-      .map(({ database, keys }) => [`db${database}`, `keys=${keys},expires=-1,avg_ttl=-1`]),
+      .map(({ database, keys }) => {
+        // The two counters are not read at one instant.
+        const expires = Math.min(keys, expiringKeys[database] ?? 0);
+        return [`db${database}`, `keys=${keys},expires=${expires},avg_ttl=-1`];
+      }),
   );
 }
 
