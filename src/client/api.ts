@@ -20,18 +20,18 @@ export type {
 export type { TypedValue, ValueEncoding } from '../protocol/typedValue.js';
 export type { GetOptions, TagOptions } from './caching/tags.js';
 export { Client, type CloseOptions } from './client.js';
+export type { ElementOf, Elements, ElementValue, Entries } from './collections/elements.js';
+export type { Hashes } from './collections/hashes.js';
+export type { Lists, PopOptions } from './collections/lists.js';
+export type { Multi, MultiResults } from './collections/multi.js';
+export type { CollectionOptions, CollectionWriteOptions } from './collections/runner.js';
+export type { Sets } from './collections/sets.js';
 export type {
-  CollectionOptions,
-  ElementValue,
-  Entries,
-  Hashes,
-  Lists,
   RangeOptions,
   ScoredMember,
   ScoreRangeOptions,
-  Sets,
   SortedSets,
-} from './collections.js';
+} from './collections/sortedSets.js';
 export type { ClientEvent, EventListener } from './events.js';
 export type { KeyScanOptions } from './keyScan.js';
 export { Keyspace, Namespace, type NamespaceKey } from './keyspace.js';
@@ -50,7 +50,8 @@ export type {
 export type { MessageListener, PublishOptions, SubscribeOptions, Subscription } from './pubSub.js';
 export type { RateLimitOptions, RateLimitResult } from './rateLimit.js';
 export type { ReadYourWritesSession } from './readYourWrites.js';
-export type { CommandArgument, CommandOptions, CommandReply } from './redisCall.js';
+export type { CommandArgument, CommandOptions } from './redisCall.js';
+export type { CommandReply } from './redisReply.js';
 export type { StrongCallOptions, StrongClient, StrongSetOptions } from './strong.js';
 export type { TraceMessage } from './tracing.js';
 export type { NamespaceOptions } from './view.js';

@@ -30,7 +30,8 @@ import {
   type Subscription,
 } from './pubSub.js';
 import type { ReadYourWritesSession } from './readYourWrites.js';
-import type { CommandArgument, CommandOptions, CommandReply } from './redisCall.js';
+import type { CommandArgument, CommandOptions } from './redisCall.js';
+import type { CommandReply } from './redisReply.js';
 import type { Runtime } from './runtime.js';
 import { Shared } from './shared.js';
 import { StrongClient, type SubmitCall } from './strong.js';
@@ -117,13 +118,14 @@ export class Client<V = unknown> extends Keyspace<V> {
   /**
    * Runs a Redis command on keys, such as `call('HSET', 'user:7', 'name', 'Ada')`, and resolves to
    * its reply. Options may follow the last argument. The serializer does not apply. Rejects with
-   * `CommandError` for an error reply. A command that may have run is never sent again.
+   * `CommandError` for an error reply. A command that may have run is never sent again. A blocking
+   * command, such as `BLPOP`, waits as `lists.pop` does.
    */
   call<T = CommandReply>(
     name: string,
     ...rest: CommandArgument[] | [...CommandArgument[], CommandOptions]
   ): Promise<T> {
-    return this.#view.command(name, rest, false);
+    return this.#view.commands.call(name, rest) as Promise<T>;
   }
 
   /**

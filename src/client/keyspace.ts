@@ -46,7 +46,12 @@ import { FLAG_WITH_LEASES } from '../protocol/wire.js';
 import type { Batch } from './batchCall.js';
 import { delBatch, GetBatch, setBatch } from './batches.js';
 import { type GetOptions, hasTags, type TagOptions } from './caching/tags.js';
-import { Hashes, Lists, type RunCommand, Sets, SortedSets } from './collections.js';
+import { Hashes } from './collections/hashes.js';
+import { Lists } from './collections/lists.js';
+import type { Multi, MultiResults } from './collections/multi.js';
+import type { CollectionOptions } from './collections/runner.js';
+import { Sets } from './collections/sets.js';
+import { SortedSets } from './collections/sortedSets.js';
 import { type KeyScanOptions, scanNames } from './keyScan.js';
 import type { NearCacheStats } from './nearCache/nearCache.js';
 import type { CallOptions } from './options.js';
@@ -72,22 +77,20 @@ export abstract class Keyspace<V = unknown, K extends NamespaceKey = Key> {
   readonly #view: View;
   readonly #submitter: Submitter;
   readonly #codec: Codec;
-  readonly #run: RunCommand = (access, [name, key, ...args], options) =>
-    this.#view.command(
-      name,
-      [this.#view.key(key as Key), ...args, { ...options }],
-      access === 'read',
-    );
   /** Collections, whose elements are read and written one by one. */
-  readonly hashes = new Hashes(this.#run);
-  readonly sets = new Sets(this.#run);
-  readonly sortedSets = new SortedSets(this.#run);
-  readonly lists = new Lists(this.#run);
+  readonly hashes: Hashes<V, K>;
+  readonly sets: Sets<V, K>;
+  readonly sortedSets: SortedSets<V, K>;
+  readonly lists: Lists<V, K>;
 
   constructor(view: View) {
     this.#view = view;
     this.#submitter = view.submitter;
     this.#codec = view.codec;
+    this.hashes = new Hashes(view.commands);
+    this.sets = new Sets(view.commands);
+    this.sortedSets = new SortedSets(view.commands);
+    this.lists = new Lists(view.commands);
   }
 
   /**
@@ -408,6 +411,18 @@ export abstract class Keyspace<V = unknown, K extends NamespaceKey = Key> {
   /** Deletes many keys, not atomically. Resolves to the number deleted. */
   async delMany(keys: Iterable<K>, options?: DelOptions & CallOptions): Promise<number> {
     return this.#batch(delBatch(keys, options, this.#view), options);
+  }
+
+  /**
+   * Runs the commands that `build` makes as one atomic step, and resolves to the results of those
+   * that it returns. It must not await them. Rejects with `CrossSlotError` unless all keys have one
+   * hash slot. Nothing is rolled back: if a command fails on the node, the others still run.
+   */
+  multi<const T extends readonly unknown[]>(
+    build: (commands: Multi<V, K>) => T,
+    options?: CollectionOptions,
+  ): Promise<MultiResults<T>> {
+    return this.#view.commands.multi(build, options) as Promise<MultiResults<T>>;
   }
 
   /**

@@ -1,38 +1,44 @@
-/** Builds the CALL request for one Redis command, and converts its RESP3 reply. */
+/** Builds the CALL request for Redis commands, and reads the arguments of `call`. */
+
+import type { Key } from '../protocol/apiTypes.js';
 import { checkOptions, optionNames } from '../protocol/arguments.js';
-import { copyToBuffer } from '../protocol/bytes.js';
-import { CommandError, InvalidArgumentError, ProtocolError } from '../protocol/errors.js';
+import { isBytes } from '../protocol/bytes.js';
+import { InvalidArgumentError } from '../protocol/errors.js';
+import { FrameWriter } from '../protocol/frameWriter.js';
 import type { Request } from '../protocol/request.js';
 import { checkKey } from '../protocol/requestBuilders.js';
-import { encodeCall } from '../protocol/resp/call.js';
-import type { ResponseReader } from '../protocol/responseReader.js';
-import { readOk } from '../protocol/results.js';
-import { readText, textBytes } from '../protocol/text.js';
+import { NOT_WATCHING, writeCallHead } from '../protocol/resp/call.js';
+import { ARRAY, BULK, endLine, writeHeader } from '../protocol/resp/command.js';
+import { readText } from '../protocol/text.js';
 import { OP_CALL } from '../protocol/wire.js';
 import type { CallOptions } from './options.js';
 
 /** A string is sent as UTF-8, and a number in decimal. */
 export type CommandArgument = string | number | bigint | Uint8Array;
 
-/**
- * An integer is a bigint only if it is not a safe integer. A set is an array, and a map an object.
- * An error within an array is a `CommandError`.
- */
-export type CommandReply =
-  | null
-  | string
-  | number
-  | bigint
-  | boolean
-  | Uint8Array
-  | CommandError
-  | CommandReply[]
-  | { [field: string]: CommandReply };
+/** The name and the arguments of a command. */
+export type Words = readonly CommandArgument[];
 
 /** Options of `call`. */
 export interface CommandOptions extends Omit<CallOptions, 'retryWrites' | 'nearCache'> {
-  /** Return bulk strings as bytes instead of decoding them as UTF-8. Field names stay strings. */
+  /** Return all bulk strings as bytes, also those that are UTF-8. Field names stay strings. */
   readonly bytes?: boolean | undefined;
+}
+
+/** What a blocking command waits for. */
+export interface Blocking {
+  readonly keys: readonly Key[];
+  /** Infinity for no timeout. */
+  readonly waitMs: number;
+}
+
+export interface ParsedCall {
+  /** In lower case. */
+  readonly name: string;
+  readonly words: readonly Key[];
+  /** The key that routes the command. */
+  readonly key: Key;
+  readonly options: CommandOptions | undefined;
 }
 
 const OPTIONS = optionNames<CommandOptions>({
@@ -41,117 +47,127 @@ const OPTIONS = optionNames<CommandOptions>({
   signal: true,
   bytes: true,
 });
+const namesOf = (names: string): ReadonlySet<string> => new Set(names.split(' '));
 /** The commands that have `numkeys` or a subcommand before their first key. */
-const KEY_AT_2 =
-  /^([sz]intercard|z(union|inter|diff)|[lz]mpop|object|memory|bitop|msetex|xgroup|xinfo)$/i;
+const KEY_AT_2 = namesOf(
+  'sintercard zintercard zunion zinter zdiff lmpop zmpop object memory bitop msetex xgroup xinfo',
+);
 /** These have a timeout before `numkeys`. */
-const KEY_AT_3 = /^b[lz]mpop$/i;
-const SCRIPT = /^eval(sha)?(_ro)?$/i;
-const STREAM_READ = /^xread(group)?$/i;
-const CARRIAGE_RETURN = 13;
-/** The length of `txt:` in front of a verbatim string. */
-const FORMAT_BYTES = 4;
+const KEY_AT_3 = namesOf('blmpop bzmpop');
+const SCRIPT = namesOf('eval evalsha eval_ro evalsha_ro');
+const STREAM_READ = namesOf('xread xreadgroup');
+/** These have their timeout last. A move waits only for its first key. */
+const BLOCKING_POP = namesOf('blpop brpop bzpopmin bzpopmax');
+const BLOCKING_MOVE = namesOf('blmove brpoplpush');
 
-const isWord = (bytes: Uint8Array | undefined, word: string): boolean =>
-  bytes?.length === word.length && readText(bytes).toUpperCase() === word;
+const textOf = (word: Key = ''): string => (typeof word === 'string' ? word : readText(word));
 
-/** The position of a command's first key, counting its name. */
-export function firstKeyAt(name: string, args: readonly Uint8Array[] = []): number {
-  if (STREAM_READ.test(name)) {
-    let at = 1;
+/** The position of an option of a read of streams, or else that of STREAMS. */
+function streamOptionAt(words: readonly Key[], option: string): number {
+  let at = 1;
+  while (at < words.length) {
+    const word = textOf(words[at]).toUpperCase();
+    if (word === option || word === 'STREAMS') break;
     // A group or a consumer may have the name of an option.
-    while (at < args.length && !isWord(args[at], 'STREAMS'))
-      at += isWord(args[at], 'GROUP') ? 3 : 1;
-    return at + 1;
+    at += word === 'GROUP' ? 3 : 1;
   }
-  if (SCRIPT.test(name) || KEY_AT_3.test(name)) return 3;
-  return KEY_AT_2.test(name) ? 2 : 1;
+  return at;
 }
 
-function bytesOf(argument: unknown): Uint8Array {
-  if (argument instanceof Uint8Array) return argument;
-  if (['string', 'number', 'bigint'].includes(typeof argument)) return textBytes(String(argument));
+/** The position of a command's first key, counting its name, which is in lower case. */
+export function firstKeyAt(name: string, words: readonly Key[] = []): number {
+  if (STREAM_READ.has(name)) return streamOptionAt(words, 'STREAMS') + 1;
+  if (SCRIPT.has(name) || KEY_AT_3.has(name)) return 3;
+  return KEY_AT_2.has(name) ? 2 : 1;
+}
+
+function blocking(keys: readonly Key[], timeout: Key | undefined, unitMs: number): Blocking {
+  // The node refuses an invalid timeout at the first try.
+  return { keys, waitMs: Math.ceil(Number(textOf(timeout)) * unitMs) || Number.POSITIVE_INFINITY };
+}
+
+function blockingRead(words: readonly Key[]): Blocking | undefined {
+  const blockAt = streamOptionAt(words, 'BLOCK');
+  const keysAt = streamOptionAt(words, 'STREAMS') + 1;
+  if (blockAt + 1 === keysAt) return undefined;
+  const idsAt = keysAt + ((words.length - keysAt) >> 1);
+  // Each try would start after the entries that have arrived since the one before.
+  if (words.slice(idsAt).some((id) => textOf(id) === '$'))
+    throw new InvalidArgumentError(
+      'call cannot wait after the id $: pass the id of the last entry',
+    );
+  return blocking(words.slice(keysAt, idsAt), words[blockAt + 1], 1);
+}
+
+/** Undefined unless the command blocks. Throws `InvalidArgumentError` if it cannot wait. */
+export function blockingOf({ name, words }: ParsedCall): Blocking | undefined {
+  if (BLOCKING_POP.has(name)) return blocking(words.slice(1, -1), words.at(-1), 1000);
+  if (BLOCKING_MOVE.has(name)) return blocking(words.slice(1, 2), words.at(-1), 1000);
+  if (KEY_AT_3.has(name))
+    return blocking(words.slice(3, 3 + Number(textOf(words[2]))), words[1], 1000);
+  return STREAM_READ.has(name) ? blockingRead(words) : undefined;
+}
+
+function wordOf(argument: unknown): Key {
+  if (typeof argument === 'string') return argument;
+  if (typeof argument === 'number' || typeof argument === 'bigint') return String(argument);
+  if (argument instanceof Uint8Array || isBytes(argument)) return argument;
   throw new InvalidArgumentError('an argument must be a string, a number or a Uint8Array');
 }
 
 /** Splits off the options, which are the last argument if that is a plain object. */
-export function parseCall(
-  name: string,
-  rest: readonly unknown[],
-): { args: Uint8Array[]; request: Request; options: CommandOptions | undefined } {
-  const hasOptions = Object.prototype.toString.call(rest.at(-1)) === '[object Object]';
-  const options = hasOptions ? (rest.at(-1) as CommandOptions) : undefined;
+export function parseCall(command: string, rest: readonly unknown[]): ParsedCall {
+  const last = rest.at(-1);
+  const hasOptions =
+    typeof last === 'object' && Object.prototype.toString.call(last) === '[object Object]';
+  const options = hasOptions ? (last as CommandOptions) : undefined;
   checkOptions(options, OPTIONS);
-  const args = [name, ...(hasOptions ? rest.slice(0, -1) : rest)].map(bytesOf);
-  const at = firstKeyAt(name, args);
-  const count = args[2] ?? new Uint8Array(0);
+  const words = [command, ...(hasOptions ? rest.slice(0, -1) : rest)].map(wordOf);
+  const name = textOf(words[0]).toLowerCase();
+  const at = firstKeyAt(name, words);
   // A script may declare empty keys that it does not use.
-  const first = SCRIPT.test(name)
-    ? args.slice(at, at + Number(readText(count, 0, count.length))).find(({ length }) => length > 0)
-    : args[at];
+  const first = SCRIPT.has(name)
+    ? words.slice(at, at + Number(textOf(words[2]))).find(({ length }) => length > 0)
+    : words[at];
   // Any node can run a script without keys, or report that a key is missing.
-  const key = checkKey(first ?? name);
-  const value = encodeCall({ version: 3, commands: [args], watched: [] });
-  return { args, request: { id: 0, opcode: OP_CALL, key, value }, options };
+  return { name, words, key: checkKey(first ?? name), options };
 }
 
-class ReplyParser {
-  readonly #bytes: Uint8Array;
-  #at = 0;
+const HEAD = { version: 3, watched: NOT_WATCHING } as const;
+const LENGTH_BYTES = 4;
+const SLAB_BYTES = 16 * 1024;
+/** Requests share a buffer, as small `Buffer`s do, because allocating one costs more than a call. */
+let slab = new FrameWriter(0);
 
-  constructor(bytes: Uint8Array) {
-    this.#bytes = bytes;
+function writeWord(writer: FrameWriter, word: Key): void {
+  const headerAt = writer.at;
+  const dataAt = writeHeader(writer, BULK, word.length);
+  writer.data(word);
+  const bytes = writer.at - dataAt;
+  // The length of a string was a guess, which holds for ASCII.
+  if (bytes !== word.length) {
+    writer.truncate(headerAt);
+    writeHeader(writer, BULK, bytes);
+    writer.data(word);
   }
+  endLine(writer);
+}
 
-  next(asBytes: boolean): CommandReply {
-    const end = this.#bytes.indexOf(CARRIAGE_RETURN, this.#at);
-    if (end < 0) throw new ProtocolError('the node sent a truncated reply');
-    const header = readText(this.#bytes, this.#at, end);
-    const line = header.slice(1);
-    const number = Number(line.replace('inf', 'Infinity'));
-    this.#at = end + 2;
-    switch (header[0]) {
-      case '+':
-        return line;
-      case '-':
-        return new CommandError(line);
-      case '_':
-        return null;
-      case '#':
-        return line === 't';
-      case ',':
-        return number;
-      case ':':
-      case '(':
-        return Number.isSafeInteger(number) ? number : BigInt(line);
-      case '$':
-        return this.#bulk(0, number, asBytes);
-      case '=':
-        return this.#bulk(FORMAT_BYTES, number, asBytes);
-      case '*':
-      case '~':
-        return Array.from({ length: number }, () => this.next(asBytes));
-      case '%':
-        return Object.fromEntries(
-          Array.from({ length: number }, () => [this.next(false), this.next(asBytes)]),
-        );
-      default:
-        throw new ProtocolError('the node sent a reply of an unknown type');
+/** Builds the CALL that runs `commands` as one unit. Throws `InvalidArgumentError`. */
+export function callRequest(key: Key, commands: readonly Words[]): Request {
+  const writer = slab;
+  const start = writer.at;
+  try {
+    writeCallHead(writer, HEAD);
+    for (const words of commands) {
+      const lengthAt = writer.extend(LENGTH_BYTES);
+      writeHeader(writer, ARRAY, words.length);
+      for (const word of words) writeWord(writer, wordOf(word));
+      writer.view.setUint32(lengthAt, writer.at - lengthAt - LENGTH_BYTES, true);
     }
+    return { id: 0, opcode: OP_CALL, key, value: writer.bytes.subarray(start, writer.at) };
+  } finally {
+    if (writer.bytes.length !== SLAB_BYTES || writer.at > SLAB_BYTES - 1024)
+      slab = new FrameWriter(SLAB_BYTES);
   }
-
-  #bulk(skip: number, length: number, asBytes: boolean): string | Uint8Array {
-    const at = this.#at;
-    this.#at += length + 2;
-    return (asBytes ? copyToBuffer : readText)(this.#bytes, at + skip, at + length);
-  }
-}
-
-/** Throws `CommandError` for an error reply, or the error for the response's status. */
-export function readReply(response: ResponseReader, asBytes: boolean): CommandReply {
-  readOk(response);
-  const body = response.bytes.subarray(response.bodyAt, response.bodyEnd);
-  const reply = new ReplyParser(body).next(asBytes);
-  if (reply instanceof CommandError) throw reply;
-  return reply;
 }

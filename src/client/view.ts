@@ -18,13 +18,13 @@ import type { SerializerOption } from '../protocol/serializer.js';
 import { requireWellFormed, textBytes } from '../protocol/text.js';
 import { Reads } from './caching/reads.js';
 import { type Send, Tags } from './caching/tags.js';
+import { Commands } from './collections/commands.js';
 import { safeListener } from './events.js';
+import { KeyWaiters } from './keyWaiters.js';
 import type { NearCache } from './nearCache/nearCache.js';
 import { type NearCacheOptions, resolveNearCacheOptions } from './nearCache/options.js';
 import { timeoutOf } from './options.js';
-import { parseCall, readReply } from './redisCall.js';
 import type { Shared } from './shared.js';
-import type { ReadResult } from './singleCall.js';
 import { type Scope, Submitter } from './submitter.js';
 
 /** Options of `namespace`. Each defaults to that of the client or namespace it is called on. */
@@ -67,6 +67,7 @@ export class View {
   readonly submitter: Submitter;
   readonly tags: Tags;
   readonly reads: Reads;
+  readonly commands: Commands;
   readonly #settings: ViewSettings;
   readonly #defaultExpiry: Expiry;
   #readThrough: ReadThrough | undefined;
@@ -89,6 +90,7 @@ export class View {
         : rejectOnThrow(() => submitter.submitWrite(request, read, options)),
     );
     this.reads = new Reads(this.tags, this.codec, this.scope.counters);
+    this.commands = this.#createCommands();
   }
 
   /** The view of a new client. */
@@ -161,15 +163,23 @@ export class View {
     return isSet ? options : { ...options, ttl: this.ttl };
   }
 
-  /** Runs a Redis command. Its keys must have the prefix already. */
-  command<T>(name: string, rest: readonly unknown[], readOnly: boolean): Promise<T> {
-    return rejectOnThrow(() => {
-      const { args, request, options } = parseCall(name, rest);
-      const read: ReadResult<T> = (response) => readReply(response, options?.bytes === true) as T;
-      const policy = this.submitter.policy({ ...options, retryWrites: false }, readOnly);
-      // Any argument may be a key that the command writes.
-      if (!readOnly) for (const argument of args) this.shared.flights.invalidate(argument);
-      return this.submitter.submit(request, read, options, policy);
+  #createCommands(): Commands {
+    const { submitter } = this;
+    const { context, changes, flights } = this.shared;
+    return new Commands({
+      codec: this.codec,
+      keyOf: this.key,
+      ttl: this.ttl,
+      waiters: new KeyWaiters(context, {
+        onUpdate: (listener) => changes.onUpdate(listener),
+        watchKey: (key, wake) => changes.watchKey(key, wake, this.scope.database),
+      }),
+      submit: (request, read, options, written) => {
+        const readOnly = written === undefined;
+        const policy = submitter.policy({ level: options?.level, retryWrites: false }, readOnly);
+        if (!readOnly) for (const key of written) flights.invalidate(key);
+        return submitter.submit(request, read, options, policy);
+      },
     });
   }
 

@@ -4,12 +4,14 @@ import {
   type Client,
   connect,
   InvalidArgumentError,
+  type Multi,
   type ScoredMember,
 } from '../../src/client/index.js';
 import type { Request } from '../../src/protocol/request.js';
 import { NAMESPACE_STRONG, OP_INCR } from '../../src/protocol/wire.js';
 import { callRequest, outcomeOf, sendCall } from '../support/calls.js';
 import { byTier } from '../support/tier.js';
+import { testValueProperties } from '../support/values.js';
 import { get, RawSocket } from './support/rawSocket.js';
 import { startServer, type TestServer } from './support/server.js';
 
@@ -170,20 +172,147 @@ describe('the typed methods of the client', () => {
     expect([await lists.get('list', 0), await lists.get('list', 3)]).toEqual(['c', undefined]);
   });
 
+  describe('as an element', () => {
+    // A number is boxed, because an element that is a number is read as text.
+    testValueProperties(() => ({
+      set: (key, value) =>
+        cache.hashes.set('values', {
+          [key]: typeof value === 'number' || typeof value === 'bigint' ? { boxed: value } : value,
+        }),
+      get: async (key) => {
+        const value = await cache.hashes.get<{ boxed?: unknown } | null>('values', key);
+        return value?.boxed ?? value;
+      },
+    }));
+  });
+
+  it('hold values of the serializer, and leave strings to Redis clients', async () => {
+    const { lists, sets, sortedSets } = cache;
+    const values = [{ at: new Date(0) }, null, [1, 2], new Map([[1, 2]]), Buffer.from('é'), 'é'];
+    await lists.push('mixed', values);
+    expect(await lists.range('mixed')).toEqual(values);
+    expect(await cache.call('LINDEX', 'mixed', -1)).toBe('é');
+    await sets.add('objects', { id: 1 });
+    expect([await sets.has('objects', { id: 1 }), await sets.has('objects', '1')]).toEqual([
+      true,
+      false,
+    ]);
+    await sortedSets.incr('ranked', { id: 1 }, 2);
+    expect(await sortedSets.range('ranked')).toEqual([{ member: { id: 1 }, score: 2 }]);
+
+    const json = cache.withSerializer<{ id: number }>('json');
+    await json.lists.push('mixed', { id: 7 });
+    expect((await json.lists.pop('mixed'))?.id).toBe(7);
+    const element = await cache.call('LINDEX', 'mixed', 0);
+    const error = await json.lists.shift('mixed').catch((error) => error);
+    expect([error.code, error.outcome, error.element]).toEqual([
+      'SERIALIZER_MISMATCH',
+      'unknown',
+      element,
+    ]);
+  });
+
+  it("return another client's binary element as it is", async () => {
+    const bytes = Buffer.of(0xff, 0, 0xfe);
+    await cache.call('RPUSH', 'binary', bytes);
+    await cache.call('SADD', 'binaries', bytes);
+    expect(await cache.lists.pop('binary')).toEqual(bytes);
+    expect(await cache.sets.remove('binaries', await cache.sets.getAll('binaries'))).toBe(1);
+  });
+
+  it("set an expiry with a write, by default the namespace's", async () => {
+    const hoursOf = async (key: string) => Math.round(((await cache.ttl(key)) ?? 0) / 3_600_000);
+    const carts = cache.namespace('cart', { ttl: '5h' });
+    const writes = [
+      [() => cache.hashes.set('cart:1', { tea: 1 }, { ttl: '2h' }), 2],
+      [() => cache.hashes.incr('cart:1', 'tea'), 2],
+      [() => carts.hashes.get('1', 'tea'), 2],
+      [() => carts.hashes.incr('1', 'tea'), 5],
+      [() => carts.hashes.remove('1', 'cups', { expiresAt: Date.now() + 3_600_000 }), 1],
+      [() => carts.hashes.incr('1', 'tea', 1, { ttl: 'never' }), Infinity],
+    ] as const;
+    for (const [write, hours] of writes) {
+      await write();
+      expect(await hoursOf('cart:1')).toBe(hours);
+    }
+  });
+
+  it('run in a multi as one step', async () => {
+    const others = [connect(server.url), connect(server.url)];
+    const move = (client: Client) =>
+      client.multi(({ hashes, incr }) => [
+        hashes.incr('{m}a', 'n', -1, { ttl: '1h' }),
+        incr('{m}b'),
+      ]);
+    const results = await Promise.all(
+      others.flatMap((client) => Array.from({ length: 200 }, () => move(client))),
+    );
+    await Promise.all(others.map((client) => client.close()));
+    expect(results.filter(([taken, given]) => taken !== -given)).toEqual([]);
+    const [all, none, isDeleted]: [Record<string, string>, number, boolean] = await cache.multi(
+      ({ hashes, sets, del }) => [hashes.getAll('{m}a'), sets.add('{m}c', []), del('{m}a')],
+    );
+    expect([all, none, isDeleted]).toEqual([{ n: '-400' }, 0, true]);
+
+    const failing = cache.multi(({ sets }) => [
+      sets.add('{m}b', 'x', { ttl: '1h' }),
+      sets.add('{m}c', 'x'),
+    ]);
+    await expect(failing).rejects.toMatchObject({ prefix: 'WRONGTYPE' });
+    const spread = cache.multi(({ del }) => [del('{m}c'), del('other')]);
+    await expect(spread).rejects.toMatchObject({ code: 'CROSS_SLOT' });
+    expect(await cache.sets.size('{m}c')).toBe(1);
+  });
+
+  it('wait for elements in order, until a timeout, an abort or the close', async () => {
+    const worker = connect(server.url);
+    const stop = new AbortController();
+    const shift = (signal?: AbortSignal) => worker.lists.shift('jobs', { wait: Infinity, signal });
+    const [first, aborted, second, last] = [shift(), shift(stop.signal), shift(), shift()];
+    const called = worker.call('BLPOP', 'none', 'called', 0);
+    expect(await worker.lists.shift('jobs', { wait: 20 })).toBeUndefined();
+    expect(await worker.call('BLPOP', 'jobs', 0.02)).toBeNull();
+    stop.abort(new Error('stop'));
+    await expect(aborted).rejects.toThrow('stop');
+    await cache.lists.push('jobs', [null, { id: 2 }]);
+    expect([await first, await second]).toEqual([null, { id: 2 }]);
+    await cache.lists.push('called', 'mail');
+    expect(await called).toEqual(['called', 'mail']);
+    const closed = expect(last).rejects.toMatchObject({ code: 'CLOSED' });
+    await Promise.all([worker.close(), closed]);
+  });
+
+  it('drop no element when a pop is aborted on its way', async () => {
+    await cache.lists.push('kept', ['a', 'b', 'c']);
+    const stop = new AbortController();
+    const { signal } = stop;
+    const pops = [
+      cache.lists.shift('kept', { signal }),
+      cache.lists.shift('kept', { signal, wait: '1m' }),
+    ];
+    stop.abort(new Error('stop'));
+    expect(await Promise.all(pops)).toEqual(['a', 'b']);
+    await expect(cache.lists.shift('kept', { signal })).rejects.toThrow('stop');
+    expect(await cache.lists.range('kept')).toEqual(['c']);
+  });
+
   it('reject bad input, and change nothing', async () => {
     await cache.set('text', 'x');
     await expect(cache.sets.add('text', 'a')).rejects.toMatchObject({ prefix: 'WRONGTYPE' });
     const invalid = [
       () => cache.hashes.set('bad', 'ab' as never),
       () => cache.hashes.set('bad', ['ab'] as never),
-      () => cache.hashes.set('bad', { a: { nested: 1 } } as never),
+      () => cache.hashes.set('bad', { a: { nested() {} } }),
       () => cache.lists.push('bad', undefined as never),
-      () => cache.sets.add('bad', 'a', { ttl: 5 } as never),
+      () => cache.sets.add('bad', 'a', { ttl: 0 }),
       () => cache.sets.add('', 'a'),
       () => cache.sets.add('', []),
-      // Bytes are an iterable of numbers, so these compile.
-      () => cache.sets.add('bad', Buffer.from('ab')),
-      () => cache.lists.push('bad', Uint8Array.of(1)),
+      () => cache.sets.add('bad', 'a', { wait: 5 } as never),
+      () => cache.lists.pop('bad', { wait: 'soon' }),
+      () => cache.multi(({ sets }) => [sets.add('bad', 'a'), sets.add('bad', undefined)]),
+      () => cache.multi(({ sets, lists }) => [sets.add('bad', 'a'), lists.pop('bad', { wait: 1 })]),
+      () => cache.multi((async ({ sets }: Multi) => [await sets.add('bad', 'a')]) as never),
+      // Bytes are an iterable of numbers, so this compiles.
       () => cache.hashes.getMany('bad', Buffer.from('ab')),
     ];
     for (const call of invalid) await expect(call()).rejects.toThrow(InvalidArgumentError);

@@ -1,7 +1,8 @@
 /** Blocking commands on real nodes. `test/compat/differential.test.ts` compares them with Redis. */
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { slotOf } from '../../src/base/slot.js';
 import { sleep, systemTimers } from '../../src/base/timers.js';
+import { connect } from '../../src/client/index.js';
 import { KEYSPACE_COMMANDS } from '../../src/redis/engine/commandTable.js';
 import { MAX_BLOCKING_ARGUMENTS } from '../../src/redis/port/blockingCommand.js';
 import { type Blocked, block, countBlocked, openClient } from '../support/blockedClients.js';
@@ -419,6 +420,11 @@ describe('a cluster of three nodes with two copies', () => {
     const reader = await wait(1, `XREAD BLOCK 0 STREAMS ${stream} $`);
     await producer.call('DEL', stream);
     expect(await producer.call('WAIT', 1, 0)).toBe(1);
+    const native = connect(cluster.at(0).url);
+    onTestFinished(() => native.close());
+    const jobs = `{${key}}jobs`;
+    const job = native.lists.shift(jobs, { wait: Infinity });
+    expect(await native.lists.shift(jobs, { wait: 20 })).toBeUndefined();
     await cluster.at(2).stop('SIGKILL');
     for (const n of [0, 1]) {
       const client = await open(n);
@@ -427,6 +433,8 @@ describe('a cluster of three nodes with two copies', () => {
     // A waiter has asked its new master by the time that a later one has timed out there.
     for (const n of [0, 1]) expect(await (await open(n)).call('BLPOP', key, 0.2)).toBeNull();
     await expectServedInOrder(waiters, key);
+    await native.lists.push(jobs, { id: 7 });
+    expect(await job).toEqual({ id: 7 });
     // The reader has kept the id that its `$` had on the old master.
     for (const id of [4, 6]) await producer.call('XADD', stream, id, 'f', id);
     expect(await reader.reply).toEqual([[stream, [['6-0', ['f', '6']]]]]);

@@ -1,6 +1,6 @@
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { seededRandom } from '../../../src/base/random.js';
-import { parseCall } from '../../../src/client/redisCall.js';
+import { callRequest as clientCall } from '../../../src/client/redisCall.js';
 import { offerFrame } from '../../../src/pipeline/monitoredFrames.js';
 import {
   KEPT_REQUESTS,
@@ -188,7 +188,7 @@ test('shows MessagePack as JSON, unless it is malformed, costly or not declared'
 test('does not show a whole command that was sent as its name', () => {
   const node = new PipelineHarness();
   const take = watch(node, { readable: [] });
-  offerFrame(node.recorder.monitor, FROM, frameOf(parseCall('AUTH secret', []).request));
+  offerFrame(node.recorder.monitor, FROM, frameOf(clientCall('AUTH secret', [['AUTH secret']])));
   expect(take()).toEqual(['unknown (redacted)']);
 });
 

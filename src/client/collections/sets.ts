@@ -1,0 +1,59 @@
+import type { Key } from '../../protocol/apiTypes.js';
+import type { ElementOf, Elements } from './elements.js';
+import {
+  CHANGE,
+  type CollectionOptions,
+  type CollectionWriteOptions,
+  HAS,
+  pagesOf,
+  READ,
+  type Runner,
+} from './runner.js';
+
+/** Unordered sets. Two members are the same if their serialized bytes are. */
+export class Sets<V = unknown, K = Key> {
+  readonly #runner: Runner;
+
+  constructor(runner: Runner) {
+    this.#runner = runner;
+  }
+
+  has(key: K, member: V, options?: CollectionOptions): Promise<boolean> {
+    return this.#runner.run(HAS, key, options, (key, elements) => [
+      'SISMEMBER',
+      key,
+      elements.encode(member),
+    ]);
+  }
+
+  getAll<T = ElementOf<V>>(key: K, options?: CollectionOptions): Promise<T[]> {
+    return this.#runner.run(READ, key, options, (key) => ['SMEMBERS', key]);
+  }
+
+  size(key: K, options?: CollectionOptions): Promise<number> {
+    return this.#runner.run(READ, key, options, (key) => ['SCARD', key]);
+  }
+
+  /** Resolves to the number of members that are new. */
+  add(key: K, members: Elements<V>, options?: CollectionWriteOptions): Promise<number> {
+    return this.#runner.run(CHANGE, key, options, (key, elements) => [
+      'SADD',
+      key,
+      ...elements.encodeAll(members),
+    ]);
+  }
+
+  /** Resolves to the number of members that existed. */
+  remove(key: K, members: Elements<V>, options?: CollectionWriteOptions): Promise<number> {
+    return this.#runner.run(CHANGE, key, options, (key, elements) => [
+      'SREM',
+      key,
+      ...elements.encodeAll(members),
+    ]);
+  }
+
+  /** Yields the members page by page. A member that exists throughout is always yielded. */
+  async *scan<T = ElementOf<V>>(key: K, options?: CollectionOptions): AsyncGenerator<T, void> {
+    for await (const page of pagesOf(this.#runner, 'SSCAN', key, options)) yield* page as T[];
+  }
+}
