@@ -9,6 +9,7 @@ import { parseHostPort } from '../../base/hosts.js';
 import { routingSlotOf, SLOTS } from '../../base/slot.js';
 import { sumOf } from '../../base/sum.js';
 import type { RemoteState } from '../../protocol/remoteStates.js';
+import { STATUS } from '../../protocol/status.js';
 import type { FeedReader } from '../../store/feedReader.js';
 import { type Member, membersOf, type Topology } from '../../topology/topology.js';
 import { ClusterView } from '../../topology/view.js';
@@ -187,6 +188,7 @@ export class RemoteCluster {
         progress.requestTick();
       },
       onBacklogDelivered: (id) => this.#resync.schedule(id),
+      isDurable: (key) => this.#remoteView.isDurable(key),
       onRejected: (status) => this.#onRejected(member.id, status),
     };
     return new RemoteMember(deps, member, this.#behindSinceMs);
@@ -197,7 +199,9 @@ export class RemoteCluster {
     this.#rejectedWrites++;
     if (clock.monotonicMs() - this.#rejectionLoggedMs < REJECTION_LOG_INTERVAL_MS) return;
     this.#rejectionLoggedMs = clock.monotonicMs();
-    log.warn({ remote, peer, status }, 'a remote cluster permanently rejected a replicated write');
+    const cause = status === STATUS.TOO_LARGE ? ': the value exceeds its max-value' : '';
+    const message = `a remote cluster permanently rejected a replicated write${cause}`;
+    log.warn({ remote, peer, status }, message);
   }
 
   /**

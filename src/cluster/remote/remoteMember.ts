@@ -33,6 +33,8 @@ export interface RemoteMemberDeps extends MemberStreamDeps {
   readonly onConnectionChange: (id: string, isUp: boolean) => void;
   readonly onBacklogDelivered: (id: string) => void;
   readonly onRejected: (status: number) => void;
+  /** Whether the remote cluster keeps the key in a durable database. */
+  readonly isDurable: (key: Uint8Array) => boolean;
 }
 
 /** Queued writes become hints this often while the member is down, because only hints expire. */
@@ -62,7 +64,7 @@ export class RemoteMember extends MemberStream {
 
   /** `behindSinceMs` is the monotonic time of the oldest write that was queued for no member. */
   constructor(deps: RemoteMemberDeps, member: Member, behindSinceMs: number | undefined) {
-    const { makeLink, limits, onRejected } = deps;
+    const { makeLink, limits, onRejected, isDurable } = deps;
     super(deps, member, {
       ackTimeoutMs: ACK_TIMEOUT_MS,
       hintWindowBytes: limits.window,
@@ -72,7 +74,7 @@ export class RemoteMember extends MemberStream {
         expected: () => this.member,
         onKeyRejected: () => deps.topologyWatch.onKeyRejected(this),
       },
-      sender: { limits, onRejected },
+      sender: { limits, onRejected, isDurable },
     });
     this.#deps = deps;
     this.resyncBit = resyncBitOf(deps.name, member.id);

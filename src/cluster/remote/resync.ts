@@ -283,6 +283,7 @@ export class Resync {
     const deps: TransferDeps = {
       ...this.#deps,
       maxSkewMs: progress.maxVersionLeadMs(clock.nowMs()),
+      isDurable: (key) => view.isDurable(key),
       onUnreadable: () => pass.unreadableKeys++,
       source: {
         send: this.#senderTo(member, FETCH_TIMEOUT_MS),

@@ -35,7 +35,7 @@ import { TransferProgress } from './transferProgress.js';
 export interface RepairOperationsDeps extends Omit<NodeContext, 'random'> {
   readonly store: Pick<
     Store,
-    'arenas' | 'stats' | 'takeCheckpoint' | 'hasEvicted' | 'canQuotaRefuse'
+    'arenas' | 'stats' | 'takeCheckpoint' | 'hasEvicted' | 'canQuotaRefuse' | 'geometry'
   >;
   readonly sendLocalBatch: SendBatch;
   /** While this is true, the store would reject a peer's older keys, so none are fetched. */
@@ -161,7 +161,12 @@ export class RepairOperations {
       progress.runIdOf(row) === run &&
       !hasLocalClears?.() &&
       options.shouldContinue();
-    const deps = { ...this.#deps, ...this.#storesFor(peer), maxSkewMs, waitsForRoom };
+    const limits = {
+      maxSkewMs,
+      waitsForRoom,
+      maxValueBytes: this.#deps.store.geometry.maxValueBytes,
+    };
+    const deps = { ...this.#deps, ...this.#storesFor(peer), ...limits };
     const arenas = deps.store.arenas.length;
     return new RepairSession(deps, { ...options, shouldContinue, arenas }).run();
   }

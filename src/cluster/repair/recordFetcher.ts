@@ -25,6 +25,7 @@ import {
   OP_MERGE,
 } from '../../protocol/wire.js';
 import { copyInParts, type WritePart } from '../replication/partCopy.js';
+import { isRefusal, type RefusalDeps, removalBefore } from '../replication/refusedWrites.js';
 import { mergeRequest, peekFlags, type ReplicaResponse } from '../replication/replicaRequests.js';
 import { TOMBSTONE_GRACE_MS } from '../replication/replicatedWrite.js';
 import {
@@ -37,10 +38,12 @@ import {
 } from './batches.js';
 import { TransferWindow } from './transferWindow.js';
 
-export interface RecordFetcherDeps extends Pick<Runtime, 'clock' | 'timers'> {
+export interface RecordFetcherDeps
+  extends Pick<Runtime, 'clock' | 'timers'>,
+    Pick<RefusalDeps, 'isDurable'> {
   /** Writes further than this in the future are deferred. Unlimited by default. */
   readonly maxSkewMs?: number | undefined;
-  /** Larger values are skipped: a merge that exceeds the inbox would stay queued forever. */
+  /** Larger values count as refused: a merge that exceeds the inbox would stay queued forever. */
   readonly maxValueBytes?: number;
   /** If given, a key that either store fails to read from disk is reported here and skipped. */
   readonly onUnreadable?: () => void;
@@ -80,8 +83,8 @@ const MAX_BATCH_KEYS = 2048;
 const BATCH_BYTES = 512 * 1024;
 /** A batch accepts no further records once it holds this much. */
 const MAX_BATCH_BYTES = 4 * BATCH_BYTES;
-/** Merge statuses that a retry would not change. */
-const FINAL_STATUSES: readonly number[] = [STATUS.EXISTS, STATUS.TOO_LARGE, ...NO_SPACE_STATUSES];
+/** The results of a copy in parts, besides a refusal, that a retry would not change. */
+const FINAL_STATUSES: readonly number[] = [STATUS.OK, STATUS.NOT_FOUND, STATUS.EXISTS];
 
 /** The delay while the source has no free snapshot, or the target gets the key from another. */
 const BUSY_RETRY_MS = 250;
@@ -91,6 +94,12 @@ interface MergeFrame {
   /** For each merge, the position of its key in the batch, and the size of its key and value. */
   readonly indexes: number[];
   readonly sizes: number[];
+}
+
+/** Removes the target's older copy of a key whose value it cannot hold. */
+function* removeOlder(deps: RecordFetcherDeps, key: Uint8Array, version: bigint): Task {
+  const removal = removalBefore(deps, key, version);
+  if (removal !== undefined) yield* execute(deps.target.sendBatch, removal);
 }
 
 /** Fetches the keys of one transfer. */
@@ -163,14 +172,19 @@ export class RecordFetcher {
     if (onOversized !== undefined) return onOversized(request);
     const key = keyOf(request);
     const send = requestSenderOf(source.sendBatch);
-    const write: WritePart = (part, isLast) => this.#mergePart(key, part, isLast);
+    let version = 0n;
+    const write: WritePart = (part, isLast) => {
+      version = part.version ?? 0n;
+      return this.#mergePart(key, part, isLast);
+    };
     let status = yield* copyInParts(send, key, write);
     while (status === STATUS.BUSY && this.#options.shouldContinue()) {
       yield* pause(timers, BUSY_RETRY_MS);
       status = yield* copyInParts(send, key, write);
     }
-    const isFinal = [STATUS.OK, STATUS.NOT_FOUND, ...FINAL_STATUSES].includes(status);
+    const isFinal = FINAL_STATUSES.includes(status) || isRefusal(status);
     if (!isFinal || (NO_SPACE_STATUSES.includes(status) && waitsForRoom?.(key))) interrupt();
+    if (isRefusal(status)) yield* removeOlder(this.#deps, key, version);
   }
 
   *#mergePart(key: Uint8Array, part: ReplicaResponse, isLast: boolean): Task<number> {
@@ -201,6 +215,10 @@ class RecordBatch implements Applied {
   readonly #requests: readonly Uint8Array[];
   readonly #isFinished: Uint8Array;
   readonly #frames: MergeFrame[];
+  /** The source's version of each key that it has sent. */
+  readonly #versions: bigint[] = [];
+  /** The positions of the keys whose values the target cannot hold. */
+  readonly #refused: number[] = [];
   readonly #nowMs: number;
   readonly #responses: Task;
 
@@ -240,6 +258,9 @@ class RecordBatch implements Applied {
     yield* attempt(this.#responses);
     for (const frame of this.#frames)
       if (frame.indexes.length > 0 && shouldContinue()) yield* this.#mergeFrame(frame);
+    for (const index of this.#refused)
+      if (shouldContinue())
+        yield* removeOlder(this.#deps, this.#keyOf(index), this.#versions[index] ?? 0n);
   }
 
   #onRecord(index: number, response: ResponseReader): void {
@@ -255,8 +276,15 @@ class RecordBatch implements Applied {
     if (isFull || (status !== STATUS.OK && status !== STATUS.NOT_FOUND)) return;
     const version = response.version();
     const isTooLarge = bodyEnd - bodyAt > (this.#deps.maxValueBytes ?? Number.POSITIVE_INFINITY);
-    if (version === undefined || isTooLarge || this.#defer(version)) this.#isFinished[index] = 1;
+    this.#versions[index] = version ?? 0n;
+    if (version === undefined || this.#defer(version)) this.#isFinished[index] = 1;
+    else if (isTooLarge) this.#refuse(index);
     else this.#appendMerge(index, version, response);
+  }
+
+  #refuse(index: number): void {
+    this.#refused.push(index);
+    this.#isFinished[index] = 1;
   }
 
   /** Returns true if the key of a response with this status is skipped. */
@@ -319,7 +347,8 @@ class RecordBatch implements Applied {
       if (status === STATUS.OK) {
         this.repaired++;
         this.bytes += sizes[id] as number;
-      } else if (!FINAL_STATUSES.includes(status) && !this.#skipUnreadable(status)) continue;
+      } else if (isRefusal(status)) this.#refuse(index);
+      else if (status !== STATUS.EXISTS && !this.#skipUnreadable(status)) continue;
       this.#isFinished[index] = 1;
     }
   }

@@ -25,10 +25,11 @@ import { FLAG_EDIT_RECORD, ID_AT, SIZE_AT } from '../../protocol/wire.js';
 import { copyShared } from '../../store/sharedMemoryCopy.js';
 import { allocateFrame, FRAME_BYTES, freeFrame, withPrefix } from './frameBuffers.js';
 import { Outbox, type OutboxLimits } from './outbox.js';
+import { isRefusal, type RefusalDeps, removalsFor } from './refusedWrites.js';
 import { encodeReplicatedWrite, type FeedRecord } from './replicatedWrite.js';
 import { type LocalStore, WholeValues } from './wholeValues.js';
 
-export interface SenderDeps extends LocalStore {
+export interface SenderDeps extends LocalStore, Pick<RefusalDeps, 'isDurable'> {
   readonly limits: OutboxLimits;
   /** The bytes in the link's buffer. A dropped frame leaves the window, but not that buffer. */
   readonly unsentBytes?: () => number | undefined;
@@ -93,6 +94,8 @@ interface FrameState {
   minFutureVersion: bigint;
   /** The highest status in its last transmission. */
   status: number;
+  /** Whether the peer cannot hold one of its values. */
+  hasRefusal: boolean;
   /** Whether this frame is complete. Earlier frames may not be. */
   isDone: boolean;
 }
@@ -223,6 +226,7 @@ export class Sender {
       retryDelayMs: 0,
       minFutureVersion: ABOVE_ALL_VERSIONS,
       status: STATUS.OK,
+      hasRefusal: false,
       isDone: false,
     });
     this.#openCount = 0;
@@ -320,6 +324,7 @@ export class Sender {
       state.isDone = true;
       state.status = STATUS.TOO_LARGE;
       this.#deps.onRejected(STATUS.TOO_LARGE);
+      this.#removeReplacedValues(bytes);
       return;
     }
     state.pendingResponses = state.count + (fence?.expectsResponse === true ? 1 : 0);
@@ -327,6 +332,12 @@ export class Sender {
     state.status = STATUS.OK;
     state.minFutureVersion = ABOVE_ALL_VERSIONS;
     send(fence === undefined ? bytes : withPrefix(fence.bytes, bytes));
+  }
+
+  /** The removals leave with the next flush, which the frame's acknowledgement causes. */
+  #removeReplacedValues(frame: Uint8Array): void {
+    const isCopy = this.#firstId === WHOLE_VALUE_ID;
+    for (const removal of removalsFor(this.#deps, frame, isCopy)) this.putRequest(removal);
   }
 
   /** Discards all unacknowledged frames without passing them to `onDropped`. */
@@ -457,7 +468,10 @@ export class Sender {
       state.minFutureVersion = version < state.minFutureVersion ? version : state.minFutureVersion;
     else if (retryDelayMs !== undefined)
       state.retryDelayMs = Math.max(state.retryDelayMs, retryDelayMs);
-    else if (status >= FIRST_ERROR) this.#deps.onRejected(status);
+    else if (status >= FIRST_ERROR) {
+      state.hasRefusal ||= isRefusal(status);
+      this.#deps.onRejected(status);
+    }
     if (--state.pendingResponses > 0) return;
     if (state.retryDelayMs > 0) this.#retryAtMs.set(frame, nowMs + state.retryDelayMs);
     else {
@@ -465,6 +479,7 @@ export class Sender {
       if (state.minFutureVersion < ABOVE_ALL_VERSIONS)
         this.#deps.onFutureTimestamp(this.#outbox.at(frame), state.minFutureVersion);
       state.isDone = true;
+      if (state.hasRefusal) this.#removeReplacedValues(this.#outbox.at(frame));
       this.#acknowledge();
     }
   }

@@ -12,7 +12,7 @@ import {
 } from '../../base/databases.js';
 import { maxFrameBytes } from '../../base/frameLimit.js';
 import { ignore } from '../../base/ignore.js';
-import { isPart } from '../../protocol/parts.js';
+import { isEarlyPart, isPart } from '../../protocol/parts.js';
 import { FIELD_BYTES, REQUEST_HEADER_BYTES } from '../../protocol/wire.js';
 import { Store, type StoreHandle } from '../../store/store.js';
 import type { Device } from '../disk/device.js';
@@ -39,6 +39,7 @@ import { ResidentSet, type Residents } from './residentSet.js';
  * - `purgesAndTies`: load nothing; build the index of purges and ties.
  * - `renewals`: load nothing; build the renewal index.
  * - `newest`: load nothing; find the newest record of each key of the resident set.
+ * - `lost`: load nothing; count the keys whose newest value is missing, and find the largest value.
  * - `forget`: load nothing; drop tombstones, but those of replicated deletes only in the range.
  */
 export type LoadMode =
@@ -49,6 +50,7 @@ export type LoadMode =
   | 'purgesAndTies'
   | 'renewals'
   | 'newest'
+  | 'lost'
   | 'forget';
 
 /** The keys that a pass looks at: those of a mask of databases, in one of some slices by hash. */
@@ -193,6 +195,7 @@ class Loader {
     return this.#readParts((cursor) => {
       for (const part of series.take(cursor))
         if (this.#fitsFrame(part.key.length + part.value.length)) this.#replayer.part(part);
+        else if (!isEarlyPart(part.encoding, part.value.length)) this.#replayer.rejected++;
     });
   }
 
@@ -278,6 +281,8 @@ class Loader {
     } else if (mode === 'keys') {
       const isSkipped = kind === 'remove' || (this.#task.skipsExpiring && expiryMs !== 0);
       if (!isSkipped) this.#keys?.add(bytes, cursor.keyAt, cursor.valueAt);
+    } else if (mode === 'lost') {
+      if (kind !== 'remove') this.#noteIfLost(cursor, isExpired);
     } else if (mode === 'forget') {
       if (kind !== 'put' || isExpired) this.#replayer.forget(cursor);
     } else if (kind === 'remove') {
@@ -286,6 +291,14 @@ class Loader {
       // An expired value must still shadow older versions of its key, and so must an unused edit.
       this.#replayer.shadow(cursor);
     } else this.#loadValue(bytes, cursor, hasTiedBase ? undefined : offset, renewal);
+  }
+
+  #noteIfLost(cursor: RecordCursor, isExpired: boolean): void {
+    const { thread } = this.#task;
+    if (cursor.valueLength > this.#maxValueBytes)
+      this.#progress.raise(thread, 'largest', cursor.valueLength);
+    if (cursor.kind !== 'part' && !isExpired && this.#replayer.isShadowed(cursor))
+      this.#progress.add(thread, 'collected', 1);
   }
 
   #collectEdited(bytes: Uint8Array, { keyAt, valueAt }: RecordCursor): void {
@@ -322,7 +335,7 @@ class Loader {
     if (kind === 'clear' || kind === 'purge' || kind === 'renewal') return false;
     if (!this.#belongsToPass(scan.bytes, cursor)) return false;
     // Only the last part is a write of its key.
-    if (kind === 'part') return this.#step === 'parts';
+    if (kind === 'part') return this.#step === 'parts' || this.#task.mode === 'lost';
     return !this.#isPurged(scan, cursor);
   }
 

@@ -8,10 +8,18 @@ const NEXT = 0;
 const STOP = 1;
 const HEADER_BYTES = 64;
 
-export const LOAD_COUNTERS = ['bytes', 'records', 'applied', 'rejected', 'collected'] as const;
+export const LOAD_COUNTERS = [
+  'bytes',
+  'records',
+  'applied',
+  'rejected',
+  'collected',
+  'largest',
+] as const;
 /**
- * Bytes read, records read, records applied, records that the store cannot hold, and keys added to
- * the edited keys or bytes written since the resident set was saved.
+ * Bytes read, records read, records applied, and records that the store cannot hold. `collected`
+ * depends on the pass: edited keys, lost keys, or bytes written since the resident set was saved.
+ * `largest` is the length of the longest value.
  */
 export type LoadCounter = (typeof LOAD_COUNTERS)[number];
 
@@ -53,13 +61,22 @@ export class LoadProgress {
     this.#counters[index] = (this.#counters[index] ?? 0) + count;
   }
 
+  /** Like `add`, for a counter that keeps a maximum. */
+  raise(thread: number, counter: LoadCounter, value: number): void {
+    this.add(thread, counter, Math.max(0, value - (this.#ofThreads(counter)[thread] ?? 0)));
+  }
+
   /** Sums a counter over all threads. */
   sum(counter: LoadCounter): number {
-    let sum = 0;
-    for (let at = LOAD_COUNTERS.indexOf(counter); at < this.#counters.length; ) {
-      sum += this.#counters[at] ?? 0;
-      at += LOAD_COUNTERS.length;
-    }
-    return sum;
+    return this.#ofThreads(counter).reduce((sum, count) => sum + count, 0);
+  }
+
+  max(counter: LoadCounter): number {
+    return Math.max(...this.#ofThreads(counter));
+  }
+
+  #ofThreads(counter: LoadCounter): Float64Array {
+    const index = LOAD_COUNTERS.indexOf(counter);
+    return this.#counters.filter((_, at) => at % LOAD_COUNTERS.length === index);
   }
 }

@@ -51,7 +51,9 @@
  */
 
 import { ALL_DATABASES, DATABASES, maskOf, maskOfModes, type Quota } from '../../base/databases.js';
+import { InputError } from '../../base/errors.js';
 import type { Runtime } from '../../base/runtime.js';
+import { formatSize } from '../../base/sizes.js';
 import { firstVersionAt, versionTimeMs } from '../../base/versionTime.js';
 import type { ArenaStats } from '../../store/stats.js';
 import type { Store } from '../../store/store.js';
@@ -156,7 +158,7 @@ export interface RecoveryDeps extends Pick<Runtime, 'clock' | 'timers'> {
 /** A bit beside those of the databases: not even the keys that are never evicted come first. */
 const NOTHING_RESERVED = 1 << DATABASES;
 
-/** Replays a log into a new store. Throws `LogDamageError`. */
+/** Replays a log into a new store. Throws `LogDamageError` or `InputError`. */
 export async function recover(deps: RecoveryDeps): Promise<RecoveryResult> {
   const startMs = deps.clock.monotonicMs();
   const totals = sumFooters(deps.opened.files.map(({ footer }) => footer));
@@ -262,6 +264,8 @@ class Attempt {
   #intactDatabases = 0;
   #scope: Scope | undefined;
   #passes = 0;
+  /** The longest value of a durable database, if that may exceed `max-value`; otherwise 0. */
+  #largestBytes = 0;
   #sinceMs = 0;
   /** The state of every key written since this time is known. */
   #knownMs = 0;
@@ -322,6 +326,7 @@ class Attempt {
       this.#scope = { databases, slice, slices };
       await this.#load({ ...FULL_RANGE, mode: this.#valueMode });
       if (this.#hasEvicted()) return false;
+      if (this.#counts.rejected > 0) await this.#refuseLostKeys();
       if (this.store.stats().tombstones > keptTombstones)
         await this.#load({ sinceMs: 0, beforeMs, mode: 'forget' });
     }
@@ -330,6 +335,22 @@ class Attempt {
     this.#wholeDatabases = databases;
     if (this.#counts.rejected === 0) this.#intactDatabases = databases;
     return true;
+  }
+
+  /**
+   * Throws `InputError` if a durable key is missing because of `max-value`. A large value that has
+   * since been overwritten or deleted does not matter.
+   */
+  async #refuseLostKeys(): Promise<void> {
+    const { files } = this.#deps.opened;
+    const lost = await this.#runPass({ ...FULL_RANGE, mode: 'lost' }, files, undefined);
+    if (lost === 0 || this.#largestBytes === 0) return;
+    const needed = formatSize(2 ** Math.ceil(Math.log2(this.#largestBytes)));
+    throw new InputError(
+      `a durable database has values above max-value, which is ` +
+        `${formatSize(this.store.geometry.maxValueBytes)} here: set max-value to ${needed} or more. ` +
+        'Its default follows the memory of the machine or container.',
+    );
   }
 
   /** The slices to try after a failure, or 0 if not even the live keys fit. */
@@ -601,6 +622,7 @@ class Attempt {
     for (const lane of lanes) main.recoverLane(lane, this.#nowMs);
     for (const name of ['bytes', 'records', 'applied', 'rejected'] as const)
       this.#counts[name] += progress.sum(name);
+    this.#largestBytes = Math.max(this.#largestBytes, progress.max('largest'));
     return progress.sum('collected');
   }
 

@@ -51,6 +51,7 @@ const PAUSE_MS = 1;
 /** Minimum tombstone lifetime. No sweep runs until recovery has finished. */
 const TOMBSTONE_MS = 600_000;
 const TOMBSTONE_FLAGS = FLAG_VERSION | FLAG_EXPIRY | FLAG_TOMBSTONE;
+const LOOKUP_FLAGS = FLAG_PEEK | FLAG_NO_VALUE | FLAG_WITH_META;
 /** Statuses for a record that the store cannot hold. */
 const REJECTION_STATUSES: readonly number[] = [
   STATUS.TOO_LARGE,
@@ -209,6 +210,17 @@ export class Replayer {
     this.#flushIfFull();
   }
 
+  /** Whether the store has only a tombstone for the key, older than the cursor's current record. */
+  isShadowed(cursor: RecordCursor): boolean {
+    const lookup = requestFrame({ id: 0, opcode: OP_GET, flags: LOOKUP_FLAGS, key: cursor.key() });
+    let isShadowed = false;
+    this.#execute(lookup, (response) => {
+      const stored = response.status === STATUS.NOT_FOUND ? response.version() : undefined;
+      isShadowed = stored !== undefined && stored < cursor.version();
+    });
+    return isShadowed;
+  }
+
   #addTombstone(cursor: RecordCursor, expiryMs: number): void {
     this.#beginRequest(cursor, TOMBSTONE_FLAGS, expiryMs, cursor.keyLength);
     this.#frame.data(cursor.key());
@@ -296,8 +308,8 @@ export class Replayer {
     const lookups = new FrameWriter();
     const edits = this.#early.splice(0);
     for (const [id, { request }] of edits.entries()) {
-      const flags = FLAG_PEEK | FLAG_NO_VALUE | FLAG_WITH_META;
-      encodeRequest(lookups, { id, opcode: OP_GET, flags, key: firstRequest(request).key() });
+      const key = firstRequest(request).key();
+      encodeRequest(lookups, { id, opcode: OP_GET, flags: LOOKUP_FLAGS, key });
       if (lookups.at < FRAME_BYTES && id < edits.length - 1) continue;
       this.#execute(lookups.frame(), (response) => {
         const edit = (edits[response.id] as EarlyEdit).request;

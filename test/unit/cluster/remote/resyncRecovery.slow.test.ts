@@ -45,6 +45,15 @@ function merge(node: PipelineHarness, key: string, version: bigint, value: strin
   node.timers.runUntilIdle();
 }
 
+function valueOn(node: PipelineHarness, key: string): string | undefined {
+  let value: string | undefined;
+  node.pipeline.callLocal(requestFrame({ id: 0, opcode: OP_GET, key }), (response) => {
+    if (response?.status === STATUS.OK) value = Buffer.from(response.body()).toString();
+  });
+  node.timers.runUntilIdle();
+  return value;
+}
+
 /** The only node of the remote cluster, and the network to it. */
 class RemoteNode {
   node = new PipelineHarness(1, 64 * MIB, 4 * MIB);
@@ -255,21 +264,17 @@ it('a resync takes the winner of two values with the same version', async () => 
   merge(local, 'won here', version, 'b');
   merge(remote.node, 'won here', version, 'a');
   await settle();
-  const values: string[] = [];
-  for (const key of ['won there', 'won here'])
-    local.pipeline.callLocal(requestFrame({ id: 0, opcode: OP_GET, key }), (response) => {
-      values.push(Buffer.from(response?.body() ?? []).toString());
-    });
-  local.timers.runUntilIdle();
+  const values = ['won there', 'won here'].map((key) => valueOn(local, key));
   expect([values, copied()]).toEqual([['b', 'b'], KEYS + 1]);
 });
 
 describe('a resync is not stopped by', () => {
-  it('a value that is too large for this node', async () => {
-    const { remote, settle, copied } = setUp();
+  it('a value that is too large for this node, whose older copy it removes', async () => {
+    const { remote, local, settle, copied } = setUp();
+    merge(local, 'large', firstVersionAt(local.timers.nowMs() - 2000), 'old');
     remote.set('large', 4 * MIB);
     await settle();
-    expect(copied()).toBe(KEYS);
+    expect([copied(), valueOn(local, 'large')]).toEqual([KEYS, undefined]);
   });
 
   it('a value that takes minutes to arrive', async () => {

@@ -4,7 +4,7 @@ import { decodeFence, encodeFence } from '../../../../src/cluster/replication/ep
 import { TOMBSTONE_GRACE_MS } from '../../../../src/cluster/replication/replicatedWrite.js';
 import { Sender } from '../../../../src/cluster/replication/sender.js';
 import { requestFrame } from '../../../../src/protocol/request.js';
-import { RequestReader } from '../../../../src/protocol/requestReader.js';
+import { firstRequest, RequestReader } from '../../../../src/protocol/requestReader.js';
 import { STATUS } from '../../../../src/protocol/status.js';
 import { FLAG_EXPIRY, FLAG_TOMBSTONE, FLAG_VERSION } from '../../../../src/protocol/wire.js';
 import { MIB } from '../../../support/rig.js';
@@ -204,8 +204,30 @@ describe('Sender and FanOut', () => {
     expect(times).toBe(2);
     pair.sender.onResponse(reader.id, STATUS.TOO_LARGE, pair.nowMs);
     expect(pair.rejected).toEqual([STATUS.TOO_LARGE]);
-    expect(pair.sender.idle).toBe(true);
+    // What follows is not the write again, but the removal of the value that it has replaced.
+    pair.deliver(frame);
+    expect([times, pair.sender.idle, pair.peer.get('k')]).toEqual([3, true, undefined]);
   });
+
+  test.each([STATUS.TOO_LARGE, STATUS.NO_SPACE])(
+    'remove only the older copy of a write that is refused with status %i',
+    (status) => {
+      const pair = new Pair();
+      const sent: Uint8Array[] = [];
+      pair.sender.connect((frame) => sent.push(frame.slice()));
+      for (const value of ['old', 'new']) {
+        for (const key of ['refused', 'applied']) pair.node.set(key, value);
+        pair.fanOut.pump();
+        if (value === 'old') pair.deliver(sent.pop() as Uint8Array);
+      }
+      const frame = sent.pop() as Uint8Array;
+      const refused = firstRequest(frame);
+      pair.sender.onResponse(refused.id, status, 0);
+      pair.deliver(frame.subarray(refused.end));
+      pair.deliver(sent.pop() as Uint8Array);
+      expect([pair.peer.get('refused'), pair.peer.get('applied')]).toEqual([undefined, 'new']);
+    },
+  );
 
   test("reject a write above the peer's frame limit without sending it", () => {
     const pair = new Pair();
@@ -214,6 +236,8 @@ describe('Sender and FanOut', () => {
       lengths.push(frame.length);
       pair.deliver(frame);
     };
+    pair.peer.set('large', 'old');
+    pair.node.nowMs += 1000;
     pair.node.set('small', 'v');
     pair.node.set('large', 'x'.repeat(300_000));
     pair.node.set('next', 'v');

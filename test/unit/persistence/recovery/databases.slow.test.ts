@@ -2,6 +2,7 @@ import { expect, test } from 'vitest';
 import { clearTarget, type Quota, storedKey } from '../../../../src/base/databases.js';
 import { MIB, type Rig } from '../../../support/rig.js';
 import { upTo } from '../../../support/stores.js';
+import { TestKeyspace } from '../../../support/testKeyspace.js';
 import { OP, overQuota, STATUS } from '../../../support/wire.js';
 import { openCompacted, recoverCopy } from '../support/compactionRig.js';
 import { LogRig } from '../support/logRig.js';
@@ -103,3 +104,32 @@ test.each(['deleted', 'expired', 'deleted with peers'])(
     expect(new Set(stale.map(({ status }) => status))).toEqual(new Set([STATUS.EXISTS]));
   },
 );
+
+const LARGE = 'x'.repeat(30_000);
+
+test.each([
+  ['a string', [['SET', 'k', LARGE]]],
+  [
+    'an element',
+    [
+      ['RPUSH', 'k', ...upTo(1000).map((n) => `job ${n}`)],
+      ['RPUSH', 'k', LARGE],
+      ['RPUSH', 'k', 'last'],
+    ],
+  ],
+])('a lower max-value stops the start while a durable key has %s above it', async (_, commands) => {
+  const log = new LogRig({ fsync: 'never' });
+  const keyspace = new TestKeyspace(log.rig);
+  for (const command of commands) keyspace.run(...command);
+  log.writer.commit();
+  const quotas: Quota[] = [{ database: 0, bytes: MIB, mode: 'noeviction' }];
+  const options = { folder: log.folder, memoryBytes: 16 * MIB, nowMs: log.rig.nowMs, quotas };
+  const restart = (maxValueBytes: number) => recoverRig({ ...options, maxValueBytes });
+  await expect(restart(16_384)).rejects.toThrow('set max-value to 32kb or more');
+  const { rig, recovered } = await restart(32_768);
+  expect(recovered.rejected).toBe(0);
+  const next = new LogRig({ rig, folder: log.folder, fsync: 'never' });
+  rig.set('k', 'small');
+  next.writer.commit();
+  expect((await restart(16_384)).rig.get('k')).toBe('small');
+});

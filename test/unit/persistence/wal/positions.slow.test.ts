@@ -162,7 +162,7 @@ test('a salvaged log, or one with keys that are not loaded, is damaged', async (
   }
   log.writer.close();
   const damaged = inexact(at(4), CONDITION.damaged);
-  const small = await restart(device.afterKill(), 'first', { maxValueBytes: 4096 });
+  const small = await restart(device.afterKill(), 'first', { maxValueBytes: 4096, quotas: [] });
   expect(small.positions.get(BUSY)).toEqual(damaged);
   const path = logPath(folder, 1);
   device.put(path, device.get(path).with(1000, 0));
