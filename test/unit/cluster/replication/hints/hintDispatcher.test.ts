@@ -48,7 +48,8 @@ test('removes a hint that the peer rejects permanently', () => {
   dispatcher.tick(0);
   sender.onResponse(1, STATUS.TOO_LARGE, 0);
   dispatcher.tick(0);
-  expect([sent.length, hints.countFor('b')]).toEqual([1, 0]);
+  // The second frame removes the peer's older copy.
+  expect([sent.length, hints.countFor('b')]).toEqual([2, 0]);
 });
 
 test('resends a hint that was dropped in flight', () => {
