@@ -59,7 +59,10 @@ export function toConnectionOptions(tls: TlsOptions): ConnectionOptions {
     throw new InvalidArgumentError('a client certificate needs both tls.cert and tls.key');
   }
   try {
-    const secureContext = createSecureContext({ ca, cert, key, minVersion: 'TLSv1.2' });
+    // Bun 1.5 ignores the trust settings of `withTrustAnchors`.
+    const allowPartialTrustChain = ca !== undefined && 'bun' in process.versions;
+    const trust = { ca, allowPartialTrustChain };
+    const secureContext = createSecureContext({ ...trust, cert, key, minVersion: 'TLSv1.2' });
     const checks = { rejectUnauthorized: true, ...(servername && { servername }) };
     // The `ws` of an older Bun reads only this option of its own.
     const forBun = isBunBefore('1.5') && { tls: { ca, cert, key, ...checks } };

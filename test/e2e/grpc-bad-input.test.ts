@@ -293,15 +293,19 @@ describe('deadlines and cancellation', () => {
     expect(await counterOf(key)).toBe(15);
   });
 
-  test('a flood of resets ends its connection', async () => {
-    const socket = connectTcp(server.grpcPort, '127.0.0.1').on('error', ignore).resume();
+  test('a flood of resets gets a GOAWAY', async () => {
+    const socket = connectTcp(server.grpcPort, '127.0.0.1').on('error', ignore);
+    onTestFinished(() => void socket.destroy());
+    let received = '';
+    socket.on('data', (chunk) => (received += chunk.toString('hex')));
     const settings = Buffer.of(0, 0, 0, 4, 0, 0, 0, 0, 0);
     // GET http://a/ on stream 1, which is refused.
     const headers = Buffer.of(0, 0, 6, 1, 5, 0, 0, 0, 1, 0x82, 0x86, 0x84, 1, 1, 0x61);
     const reset = Buffer.of(0, 0, 4, 3, 0, 0, 0, 0, 1, 0, 0, 0, constants.NGHTTP2_CANCEL);
     const flood = Buffer.alloc(100_000 * reset.length, reset);
     socket.write(Buffer.concat([Buffer.from(PREFACE), settings, headers, flood]));
-    await new Promise((resolve) => socket.once('close', resolve));
+    // The type 7, no flags, the stream 0, and the last stream 1.
+    await expect.poll(() => received).toContain('07000000000000000001');
   });
 
   test.each(['cancelled', 'expired'])(
