@@ -1,7 +1,12 @@
 /** A store for express-rate-limit, on the fixed windows of `client.rateLimit`. */
 import { systemClock } from '../base/clock.js';
 import type { Client } from '../client/client.js';
-import { type AdapterOptions, type KeyNamespace, openNamespace } from './keyNamespace.js';
+import {
+  type AdapterOptions,
+  fromDigits,
+  type KeyNamespace,
+  openNamespace,
+} from './keyNamespace.js';
 
 export type { AdapterOptions };
 
@@ -16,22 +21,39 @@ function hitsOf(totalHits: number, resetMs = Number.POSITIVE_INFINITY): Hits {
   return { totalHits, resetTime: expires ? new Date(systemClock.nowMs() + resetMs) : undefined };
 }
 
-/** Pass it to `rateLimit` as `store`. Each limiter needs its own, with its own prefix. */
+/** The options of a limiter that the store reads. */
+interface LimiterOptions {
+  readonly windowMs: number;
+  readonly limit?: unknown;
+}
+
+/** Pass it to `rateLimit` as `store`. Each limiter needs its own. */
 export class RateLimitStore {
-  /** express-rate-limit reads it to detect requests that are counted twice. */
-  readonly prefix: string;
-  readonly #keys: KeyNamespace;
+  /** Undefined if the application has chosen the prefix. */
+  readonly #allLimiters: KeyNamespace | undefined;
+  #keys: KeyNamespace;
   #windowMs = 0;
 
-  /** The default prefix is `limit:`. Throws `InvalidArgumentError`. */
+  /**
+   * The default prefix is `limit:WINDOW:LIMIT:`, so that different limiters do not share a counter.
+   * Throws `InvalidArgumentError`.
+   */
   constructor(client: Client, options?: AdapterOptions) {
     this.#keys = openNamespace(client, options, 'limit:');
-    this.prefix = this.#keys.prefix;
+    this.#allLimiters = options?.prefix === undefined ? this.#keys : undefined;
+  }
+
+  /** express-rate-limit reads it to detect requests that are counted twice. */
+  get prefix(): string {
+    return this.#keys.prefix;
   }
 
   /** Called by express-rate-limit before any other method. */
-  init({ windowMs }: { readonly windowMs: number }): void {
-    this.#windowMs = windowMs;
+  init({ windowMs, limit }: LimiterOptions): void {
+    this.#windowMs = fromDigits(windowMs);
+    const fixedLimit = typeof limit === 'function' ? undefined : fromDigits(limit);
+    const name = `${this.#windowMs}:${fixedLimit ?? 'variable'}:`;
+    this.#keys = this.#allLimiters?.within(name) ?? this.#keys;
   }
 
   async increment(key: string): Promise<Hits> {

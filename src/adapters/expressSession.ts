@@ -13,9 +13,14 @@ export interface SessionStoreOptions extends AdapterOptions {
 }
 
 interface Session {
+  /** Only express-session's own objects have it. */
+  readonly id?: string;
   readonly cookie?: { readonly expires?: Date | string | null };
   readonly __fastifySessionMetadata?: { readonly generation?: string };
 }
+
+/** The base class of the store. Only that of express-session has this method, and calls it. */
+type BaseStore = new () => { createSession(request: unknown, data: Session): Session };
 
 type Callback<T = void> = (error: unknown, result?: T) => void;
 
@@ -35,13 +40,15 @@ async function replaceSession(
   ttlMs: number,
 ): Promise<void> {
   for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt++) {
-    const found = await keys.client.getWithMeta<string>(keys.key(id), { nearCache: false });
+    const found = keys.backlog.has(id)
+      ? undefined
+      : await keys.client.getWithMeta<string>(keys.key(id), { nearCache: false });
     const stored: Session | undefined = found && JSON.parse(found.value);
     if (!found || (stored?.__fastifySessionMetadata?.generation ?? id) !== generation) {
       const error = new Error('the session was destroyed or regenerated');
       throw Object.assign(error, { code: 'ENOENT' });
     }
-    if (await keys.replace(id, text, ttlMs, found.version)) return;
+    if (await keys.set(id, text, ttlMs, { ifVersion: found.version, keepInOutage: true })) return;
   }
   throw new Error(`the session was not saved: it changed during each of ${MAX_ATTEMPTS} attempts`);
 }
@@ -75,14 +82,40 @@ export function createSessionStore(
   const idleMs = parseTtl(options?.ttl ?? '1d') ?? Number.POSITIVE_INFINITY;
   const ttlMsOf = ({ cookie }: Session): number =>
     cookie?.expires ? new Date(cookie.expires).getTime() - systemClock.nowMs() : idleMs;
+  return new (storeClassOf(session.Store as BaseStore, keys, ttlMsOf))();
+}
 
-  class OrlopSessionStore extends (session.Store as abstract new () => object) {
+function storeClassOf(
+  Store: BaseStore,
+  keys: KeyNamespace,
+  ttlMsOf: (data: Session) => number,
+): BaseStore {
+  /** The objects that stand for a stored session, with its id. Saving one cannot undo a logout. */
+  const storedIds = new WeakMap<Session, string | undefined>();
+
+  return class OrlopSessionStore extends Store {
     get(id: string, callback: Callback<Session | null>): void {
-      settle(async () => JSON.parse((await keys.client.get(keys.key(id))) ?? 'null'), callback);
+      settle(async () => {
+        const data: Session | null = JSON.parse((await keys.get(id)) ?? 'null');
+        if (data !== null) storedIds.set(data, id);
+        return data;
+      }, callback);
     }
 
+    /** express-session copies the result of `get` into an object of its own. */
+    override createSession(request: unknown, data: Session): Session {
+      const session = super.createSession(request, data);
+      storedIds.set(session, storedIds.get(data));
+      return session;
+    }
+
+    /** A session that has ended is dropped silently, since an error would break the response. */
     set(id: string, data: Session, callback?: Callback): void {
-      settle(async () => keys.set(id, JSON.stringify(data), ttlMsOf(data)), callback);
+      settle(async () => {
+        const options = { ifPresent: storedIds.get(data) === id, keepInOutage: true };
+        await keys.set(id, JSON.stringify(data), ttlMsOf(data), options);
+        if (data.id === id) storedIds.set(data, id);
+      }, callback);
     }
 
     /** @fastify/session calls this instead of `set` for a session that it has read. */
@@ -98,7 +131,7 @@ export function createSessionStore(
     }
 
     destroy(id: string, callback?: Callback): void {
-      settle(async () => void (await keys.client.del(keys.key(id))), callback);
+      settle(async () => void (await keys.delete(id)), callback);
     }
 
     all(callback: Callback<Record<string, Session>>): void {
@@ -116,6 +149,5 @@ export function createSessionStore(
     clear(callback?: Callback): void {
       settle(() => keys.clear(), callback);
     }
-  }
-  return new OrlopSessionStore();
+  };
 }

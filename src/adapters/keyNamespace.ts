@@ -1,8 +1,11 @@
 /** The keys under one prefix, which is all that an adapter may read, list or delete. */
+import { ignore } from '../base/ignore.js';
 import type { Client } from '../client/client.js';
+import type { SetOptions } from '../protocol/apiTypes.js';
 import { checkOptions } from '../protocol/arguments.js';
 import { InvalidArgumentError } from '../protocol/errors.js';
 import { MAX_TTL_MS } from '../protocol/wire.js';
+import { Backlog, isOutage } from './backlog.js';
 
 /** The option of every adapter. */
 export interface AdapterOptions {
@@ -10,12 +13,26 @@ export interface AdapterOptions {
   readonly prefix?: string | undefined;
 }
 
+/** Options of `set`. */
+interface WriteOptions extends Pick<SetOptions, 'ifPresent' | 'ifVersion'> {
+  /** The old value stays in an outage, because it is still valid or its loss would be worse. */
+  readonly keepInOutage?: boolean;
+}
+
 const PAGE_SIZE = 1000;
+
+/** A number from the environment is text, and an empty one is 0. Other values are unchanged. */
+export function fromDigits<T>(value: T): T | number {
+  return typeof value === 'string' && /^\s*(-?\d+(\.\d+)?)?\s*$/.test(value)
+    ? Number(value)
+    : value;
+}
 
 export class KeyNamespace {
   /** Uses MessagePack, whatever the serializer of the application's client. */
   readonly client: Client;
   readonly prefix: string;
+  readonly backlog = new Backlog(() => this.#deleteAll());
 
   constructor(client: Client, prefix: string) {
     this.client = client;
@@ -31,16 +48,68 @@ export class KeyNamespace {
     return new KeyNamespace(this.client, this.key(prefix));
   }
 
-  /** Frameworks pass TTLs that `set` refuses: an elapsed one deletes, a huge one never expires. */
-  async set(name: string, value: unknown, ttlMs: number | undefined): Promise<void> {
-    if (ttlMs !== undefined && ttlMs <= 0) await this.client.del(this.key(name));
-    else await this.client.set(this.key(name), value, { ttl: ttlOf(ttlMs) });
+  async get<T>(name: string): Promise<T | undefined> {
+    return this.backlog.has(name) ? undefined : this.client.get<T>(this.key(name));
   }
 
-  /** Like `set`, but resolves to false unless the key exists with `ifVersion`. */
-  replace(name: string, value: unknown, ttlMs: number, ifVersion: bigint): Promise<boolean> {
-    if (ttlMs <= 0) return this.client.del(this.key(name), { ifVersion });
-    return this.client.set(this.key(name), value, { ttl: ttlOf(ttlMs), ifVersion });
+  async getMany<T>(names: readonly string[]): Promise<(T | undefined)[]> {
+    const isOld = names.map((name) => this.backlog.has(name));
+    const values = await this.client.getMany<T>(names.map((name) => this.key(name)));
+    return values.map((value, at) => (isOld[at] ? undefined : value));
+  }
+
+  /** The remaining time in milliseconds, or undefined for a miss. */
+  async ttl(name: string): Promise<number | undefined> {
+    return this.backlog.has(name) ? undefined : this.client.ttl(this.key(name));
+  }
+
+  async has(name: string): Promise<boolean> {
+    return (await this.ttl(name)) !== undefined;
+  }
+
+  /**
+   * Resolves to false if a condition is not met. A write that fails removes the old value.
+   * Frameworks pass TTLs that the client refuses: an elapsed one deletes, a huge one never expires.
+   */
+  async set(
+    name: string,
+    value: unknown,
+    ttlMs: number | undefined,
+    { keepInOutage, ...conditions }: WriteOptions = {},
+  ): Promise<boolean> {
+    const { ifPresent, ifVersion } = conditions;
+    if ((ifPresent || ifVersion !== undefined) && this.backlog.has(name)) return false;
+    const write =
+      ttlMs !== undefined && ttlMs <= 0
+        ? this.client.del(this.key(name), { ifVersion })
+        : this.client.set(this.key(name), value, { ...conditions, ttl: ttlOf(ttlMs) });
+    try {
+      return await this.backlog.supersede(name, write);
+    } catch (error) {
+      if (keepInOutage && isOutage(error)) throw error;
+      return this.abandon(name, error);
+    }
+  }
+
+  /** Removes the value that a failed write should have replaced, and rejects with `error`. */
+  async abandon(name: string, error: unknown): Promise<never> {
+    if (isOutage(error)) this.#deleteLater(name, error);
+    else await this.delete(name).catch(ignore);
+    throw error;
+  }
+
+  /** Resolves to whether the key existed. A delete that fails is repeated later. */
+  async delete(name: string): Promise<boolean> {
+    try {
+      return await this.backlog.supersede(name, this.client.del(this.key(name)));
+    } catch (error) {
+      this.#deleteLater(name, error);
+      throw error;
+    }
+  }
+
+  #deleteLater(name: string, error: unknown): void {
+    this.backlog.add(name, () => this.client.del(this.key(name)), error);
   }
 
   /** Like `set`, for the expiry alone. A missing key stays missing. */
@@ -55,7 +124,7 @@ export class KeyNamespace {
     for await (const page of this.#pages()) {
       for (const key of page) names.add(key.slice(this.prefix.length));
     }
-    return [...names];
+    return [...names].filter((name) => !this.backlog.has(name));
   }
 
   /** The names with their values, each once. Scans the whole cache. */
@@ -63,7 +132,7 @@ export class KeyNamespace {
     const names = await this.names();
     for (let at = 0; at < names.length; at += PAGE_SIZE) {
       const page = names.slice(at, at + PAGE_SIZE);
-      const values = await this.client.getMany(page.map((name) => this.key(name)));
+      const values = await this.getMany(page);
       for (const [index, name] of page.entries()) {
         if (values[index] !== undefined) yield [name, values[index]];
       }
@@ -72,6 +141,15 @@ export class KeyNamespace {
 
   /** Deletes every key that exists throughout the call. Scans the whole cache. */
   async clear(): Promise<void> {
+    try {
+      await this.#deleteAll();
+    } catch (error) {
+      this.backlog.addEverything(error);
+      throw error;
+    }
+  }
+
+  async #deleteAll(): Promise<void> {
     for await (const page of this.#pages()) await this.client.delMany(page);
   }
 

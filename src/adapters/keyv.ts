@@ -5,8 +5,14 @@
  * only to an adapter that declares `capabilities.expires`, and converts it for all others. This one
  * must not declare it: a duration also stays right if the clocks of client and node differ.
  */
+import { cached } from '../base/memoize.js';
 import type { Client } from '../client/client.js';
-import { type AdapterOptions, type KeyNamespace, openNamespace } from './keyNamespace.js';
+import {
+  type AdapterOptions,
+  fromDigits,
+  type KeyNamespace,
+  openNamespace,
+} from './keyNamespace.js';
 
 export type { AdapterOptions };
 
@@ -17,6 +23,7 @@ export class KeyvOrlop {
   /** Keyv 5 offers `iterator()` only for the dialects on its own list. */
   readonly opts = { dialect: 'redis' };
   readonly #all: KeyNamespace;
+  readonly #namespaces = new Map<string, KeyNamespace>();
 
   /** The default prefix is `keyv:`. Throws `InvalidArgumentError`. */
   constructor(client: Client, options?: AdapterOptions) {
@@ -25,28 +32,30 @@ export class KeyvOrlop {
 
   /** The namespace is escaped, so that clearing `a` leaves `a:b` alone. */
   get #keys(): KeyNamespace {
-    return this.#all.within(`${encodeURIComponent(this.namespace ?? '')}:`);
+    const open = (name: string): KeyNamespace => this.#all.within(`${encodeURIComponent(name)}:`);
+    return cached(this.#namespaces, this.namespace ?? '', open);
   }
 
   get<T>(key: string): Promise<T | undefined> {
-    return this.#all.client.get<T>(this.#keys.key(key));
+    return this.#keys.get<T>(key);
   }
 
   getMany<T>(keys: string[]): Promise<(T | undefined)[]> {
-    return this.#all.client.getMany<T>(keys.map((key) => this.#keys.key(key)));
+    return this.#keys.getMany<T>(keys);
   }
 
   has(key: string): Promise<boolean> {
-    return this.#all.client.has(this.#keys.key(key));
+    return this.#keys.has(key);
   }
 
   hasMany(keys: string[]): Promise<boolean[]> {
     return Promise.all(keys.map((key) => this.has(key)));
   }
 
-  /** `ttl` is in milliseconds. */
+  /** `ttl` is in milliseconds, also as text. As in Keyv, 0 means no expiry. */
   async set(key: string, value: unknown, ttl?: number): Promise<boolean> {
-    await this.#keys.set(key, value, ttl ?? undefined);
+    const ttlMs = fromDigits(ttl ?? 0);
+    await this.#keys.set(key, value, ttlMs === 0 ? undefined : ttlMs);
     return true;
   }
 
@@ -57,13 +66,13 @@ export class KeyvOrlop {
   }
 
   delete(key: string): Promise<boolean> {
-    return this.#all.client.del(this.#keys.key(key));
+    return this.#keys.delete(key);
   }
 
   /** Resolves to whether all keys existed. */
   async deleteMany(keys: string[]): Promise<boolean> {
-    const unique = new Set(keys.map((key) => this.#keys.key(key)));
-    return (await this.#all.client.delMany(unique)) === unique.size;
+    const deletes = [...new Set(keys)].map((key) => this.delete(key));
+    return !(await Promise.all(deletes)).includes(false);
   }
 
   clear(): Promise<void> {

@@ -8,6 +8,7 @@ import { systemClock } from '../base/clock.js';
 import { ignore } from '../base/ignore.js';
 import type { Client } from '../client/client.js';
 import { type AdapterOptions, type KeyNamespace, openNamespace } from './keyNamespace.js';
+import { Build, type BuildContext } from './nextBuild.js';
 import {
   type Durations,
   freshnessOf,
@@ -15,6 +16,7 @@ import {
   type Snapshot,
   snapshotAfter,
   snapshotBefore,
+  ttlMsOf,
   withStaleTags,
 } from './nextRevalidations.js';
 import { nextClockMs, type UseCacheEntry, UseCacheStore } from './nextUseCache.js';
@@ -22,13 +24,9 @@ import { nextClockMs, type UseCacheEntry, UseCacheStore } from './nextUseCache.j
 export type { AdapterOptions };
 
 /** The parts of Next.js's contexts and values that the handler reads. */
-interface HandlerContext {
-  readonly serverDistDir?: string | undefined;
-  readonly fs?: { readFile(path: string, encoding: 'utf8'): Promise<string> } | undefined;
-}
-
 interface GetContext {
   readonly kind: string;
+  readonly isFallback?: boolean | undefined;
   readonly tags?: readonly string[] | undefined;
   readonly softTags?: readonly string[] | undefined;
 }
@@ -53,7 +51,12 @@ interface Entry {
   readonly cacheControl?: CacheControl | undefined;
 }
 
-type StoredEntry = Entry & { readonly snapshot: Snapshot };
+interface Route extends Entry {
+  /** The value is that of the build, which Next.js stores if it fails to render a new one. */
+  readonly isBuilt?: boolean | undefined;
+}
+
+type StoredEntry = Route & { readonly snapshot: Snapshot };
 
 /** The methods that Next.js calls on its `cacheHandler`. */
 export interface CacheHandler {
@@ -105,7 +108,12 @@ const asMiss = ignore;
 /** A server action would fail on a rejected write or revalidation, after it has done its work. */
 const logAs = (message: string) => (error: unknown) => console.error(`Orlop: ${message}:`, error);
 const logLostResult = logAs("failed to store a result of 'use cache'");
-const logLostRevalidation = logAs('failed to revalidate, so old entries may still be served');
+const logLostRevalidation = logAs(
+  'failed to revalidate, so other instances may serve old entries until a repetition succeeds',
+);
+const logUnreadableBuild = logAs(
+  'failed to read the pages of the build, so they are rendered again',
+);
 
 function tagsOf(route: Value): string[] {
   const header = route?.headers?.[TAGS_HEADER];
@@ -113,71 +121,82 @@ function tagsOf(route: Value): string[] {
 }
 
 /** Only an age above `revalidate` makes Next.js serve a route while it renders the next one. */
-function asStaleRoute({ value, lastModified, cacheControl }: Entry): Entry {
+function asStaleRoute({ lastModified, cacheControl, ...route }: Route): Route {
   return {
-    value,
+    ...route,
     lastModified: Math.min(lastModified, nextClockMs() - 1001),
     cacheControl: { ...cacheControl, revalidate: 1 },
   };
 }
 
-/**
- * With `deploymentId`, all builds have the same `BUILD_ID`. The environment lacks the deployment id
- * with `useSkewCookie`, or if only the build was given it. The manifest lacks one that is given at
- * run time.
- */
-async function readDeployment({ fs, serverDistDir }: HandlerContext): Promise<string> {
-  if (fs === undefined) throw new Error('the cache handler needs the Node.js runtime');
-  const read = (name: string): Promise<string> =>
-    fs.readFile(`${serverDistDir}/../${name}`, 'utf8');
-  const deploymentId =
-    process.env.NEXT_DEPLOYMENT_ID ||
-    JSON.parse(await read('required-server-files.json')).config.deploymentId;
-  return `${await read('BUILD_ID')}:${deploymentId ?? ''}`;
-}
-
 /** For each request, Next.js creates one for the route and one for its data. */
 class OrlopCacheHandler implements CacheHandler {
   readonly #deps: Deps;
-  readonly #deployment: () => Promise<string>;
+  readonly #openBuild: () => Promise<Build>;
   /** Precedes the rendering of a route, whose tags are known only afterwards. */
   readonly #startMs = systemClock.nowMs();
   /** Taken before data is fetched, so that a revalidation meanwhile is not lost. */
   readonly #snapshots = new Map<string, Snapshot>();
   /** This instance's part of the `staleReads` of all, by key. */
   readonly #staleReads = new Map<string, StaleRead>();
-  #staleRoute: Value | undefined;
+  #servedRoute: Route | undefined;
 
-  constructor(deps: Deps, deployment: () => Promise<string>) {
+  constructor(deps: Deps, openBuild: () => Promise<Build>) {
     this.#deps = deps;
-    this.#deployment = deployment;
+    this.#openBuild = openBuild;
   }
 
   async get(key: string, context: GetContext): Promise<Entry | null> {
     const read = () =>
-      context.kind === 'FETCH' ? this.#getData(key, context) : this.#getRoute(key);
+      context.kind === 'FETCH' ? this.#getData(key, context) : this.#getRoute(key, context);
     return (await this.#deps.run(read).catch(asMiss)) ?? null;
   }
 
-  async #getRoute(key: string): Promise<Entry | undefined> {
+  async #getRoute(key: string, context: GetContext): Promise<Entry | undefined> {
+    const build = await this.#openBuild();
+    this.#servedRoute = await this.#getStoredRoute(build, key).then(
+      (stored) => stored ?? this.#getBuiltRoute(build, key, context, true),
+      () => this.#getBuiltRoute(build, key, context, false),
+    );
+    return this.#servedRoute;
+  }
+
+  async #getStoredRoute(build: Build, key: string): Promise<Route | undefined> {
     const { keys, revalidations } = this.#deps;
-    const found = await keys.client.get<StoredEntry>(keys.key(await this.#routeName(key)));
+    const found = await keys.get<StoredEntry>(build.nameOf(key));
     if (found === undefined) return undefined;
-    const { snapshot, ...entry } = found;
-    const tags = tagsOf(entry.value);
+    const { snapshot, ...route } = found;
+    if (!route.isBuilt) build.retire(key);
+    const tags = tagsOf(route.value);
     const freshness = freshnessOf(snapshot, tags, await revalidations.read(tags));
     if (freshness === 'expired') return undefined;
-    if (freshness === 'fresh') return entry;
-    this.#staleRoute = entry.value;
-    return asStaleRoute(entry);
+    return freshness === 'fresh' ? route : asStaleRoute(route);
+  }
+
+  async #getBuiltRoute(
+    build: Build,
+    key: string,
+    context: GetContext,
+    isCacheUp: boolean,
+  ): Promise<Route | undefined> {
+    const page = await build.readPage<Entry>(key, context);
+    if (page === undefined) return undefined;
+    const route = { ...page, isBuilt: true };
+    // A fallback of the Pages Router has no data, and only the build renders it.
+    if (context.kind === 'PAGES' && context.isFallback) return route;
+    const freshness = isCacheUp
+      ? await build.freshnessOf(key, tagsOf(page.value)).catch(() => 'stale')
+      : 'stale';
+    if (freshness === 'expired') return undefined;
+    return freshness === 'fresh' ? route : asStaleRoute(route);
   }
 
   async #getData(key: string, context: GetContext): Promise<Entry | undefined> {
     const { keys, revalidations } = this.#deps;
     const tags = [...(context.tags ?? []), ...(context.softTags ?? [])];
     const [found, records] = await Promise.all([
-      keys.client.get<StoredEntry>(keys.key(`data:${key}`)),
-      revalidations.readShared(tags),
+      keys.get<StoredEntry>(`data:${key}`),
+      revalidations.read(tags),
     ]);
     if (!this.#snapshots.has(key)) this.#snapshots.set(key, snapshotBefore(records));
     if (found === undefined) return undefined;
@@ -213,12 +232,18 @@ class OrlopCacheHandler implements CacheHandler {
     const reads = [...staleReads].filter(({ atMs }) => atMs >= this.#startMs);
     const wasReadStale = (tag: string): boolean => reads.some((read) => read.tags.includes(tag));
     // After a failed rendering, Next.js stores the old route again to pause for a few seconds.
-    const staleTags = value === this.#staleRoute ? [] : tags.filter(wasReadStale);
-    const records = await revalidations.read(tags);
-    const snapshot = withStaleTags(snapshotAfter(records, this.#startMs), staleTags);
-    const entry: StoredEntry = { value, lastModified: nextClockMs(), cacheControl, snapshot };
-    const ttlMs = cacheControl?.expire ? Math.ceil(cacheControl.expire * 1000) : undefined;
-    await keys.set(await this.#routeName(key), entry, ttlMs);
+    const retained = value === this.#servedRoute?.value ? this.#servedRoute : undefined;
+    const staleTags = retained ? [] : tags.filter(wasReadStale);
+    const isBuilt = retained?.isBuilt;
+    const build = await this.#openBuild();
+    const name = build.nameOf(key);
+    const store = async (): Promise<void> => {
+      const records = await revalidations.read(tags).catch((error) => keys.abandon(name, error));
+      const snapshot = withStaleTags(snapshotAfter(records, this.#startMs), staleTags);
+      const entry = { value, lastModified: nextClockMs(), cacheControl, snapshot, isBuilt };
+      await keys.set(name, entry satisfies StoredEntry, ttlMsOf(cacheControl?.expire));
+    };
+    await Promise.all([store(), isBuilt || build.replace(key)]);
   }
 
   async #setData(key: string, value: Value, { tags = [] }: SetContext): Promise<void> {
@@ -226,11 +251,10 @@ class OrlopCacheHandler implements CacheHandler {
     staleReads.delete(this.#staleReads.get(key) as StaleRead);
     this.#staleReads.delete(key);
     const snapshot =
-      this.#snapshots.get(key) ??
-      snapshotAfter(await revalidations.readShared(tags), this.#startMs);
+      this.#snapshots.get(key) ?? snapshotAfter(await revalidations.read(tags), this.#startMs);
     this.#snapshots.delete(key);
     const entry: StoredEntry = { value, lastModified: nextClockMs(), snapshot };
-    await keys.set(`data:${key}`, entry, undefined);
+    await keys.set(`data:${key}`, entry, ttlMsOf(), { keepInOutage: true });
   }
 
   async revalidateTag(tags: string | readonly string[], durations?: Durations): Promise<void> {
@@ -240,11 +264,6 @@ class OrlopCacheHandler implements CacheHandler {
 
   resetRequestCache(): void {
     this.#snapshots.clear();
-  }
-
-  /** A route refers to the scripts of its deployment, so deployments do not share routes. */
-  async #routeName(key: string): Promise<string> {
-    return `route:${await this.#deployment()}:${key}`;
   }
 }
 
@@ -272,20 +291,24 @@ function createUseCacheHandler({ keys, revalidations, run }: Deps): UseCacheHand
 export function createCacheHandler(
   client: Client,
   options?: AdapterOptions,
-): (new (context: HandlerContext) => CacheHandler) & UseCacheHandler {
+): (new (context: BuildContext) => CacheHandler) & UseCacheHandler {
   const keys = openNamespace(client, options, 'next:');
   // With `cacheComponents`, Next.js aborts a prerendering in whose asynchronous context anything
   // reads the time or a random number, as the client does.
   const scope = new AsyncResource('OrlopCacheHandler');
   const run: Run = async (task) => (isBuilding() ? undefined : scope.runInAsyncScope(task));
   const deps: Deps = { keys, revalidations: new Revalidations(keys), run, staleReads: new Set() };
-  let deployment: string | undefined;
+  let opening: Promise<Build> | undefined;
+  const openBuild = (context: BuildContext): Promise<Build> => {
+    opening ??= Build.open(context, deps.revalidations, logUnreadableBuild).catch((error) => {
+      opening = undefined;
+      throw error;
+    });
+    return opening;
+  };
   class Handler extends OrlopCacheHandler {
-    constructor(context: HandlerContext) {
-      super(deps, async () => {
-        deployment ??= await readDeployment(context);
-        return deployment;
-      });
+    constructor(context: BuildContext) {
+      super(deps, () => openBuild(context));
     }
   }
   return Object.assign(Handler, createUseCacheHandler(deps));

@@ -3,12 +3,15 @@
  * (docs/guides/adapters.md).
  *
  * A tag has two records: its last immediate revalidation, and its last one that lets entries be
- * served while they are renewed. An entry stores the versions of these keys, and is fresh while
+ * served while they are renewed. An entry stores the versions of these records, and is fresh while
  * they are unchanged. A missing record is created with a new version, so an eviction can only cause
  * misses. Clocks are compared only for the tags that were unknown when a computation started.
  */
 import { systemClock } from '../base/clock.js';
+import { ignore } from '../base/ignore.js';
+import { systemRandom } from '../base/random.js';
 import type { KeyNamespace } from './keyNamespace.js';
+import { type LastRevalidation, RevalidationLog } from './nextRevalidationLog.js';
 
 /** The second argument of a revalidation. Without it, entries expire at once. */
 export interface Durations {
@@ -16,57 +19,74 @@ export interface Durations {
   readonly expire?: number | undefined;
 }
 
-interface Revalidation {
-  readonly atMs: number;
+interface Revalidation extends LastRevalidation {
   /** Earlier entries are stale until this time, and then expired. */
   readonly expiresAtMs: number;
-  /** The record was missing at `atMs`, so the revalidations before then are unknown. */
-  readonly isPlaceholder: boolean;
+  /** Tells records of the same time apart. The key's version would not survive `orlop warm`. */
+  readonly nonce: number;
 }
 
-interface VersionedRecord {
-  readonly value: Revalidation;
-  readonly version: bigint;
-}
+/** The name of a record, and the `expiresAtMs` that it gets. */
+type Expiry = readonly [name: string, expiresAtMs: number];
 
 /** The current records of some tags, by name. */
-export type Records = ReadonlyMap<string, VersionedRecord>;
+export type Records = ReadonlyMap<string, Revalidation>;
 
 /** Stored with an entry: the start of its computation, and the versions of the records then. */
 export interface Snapshot {
   readonly startMs: number;
-  readonly versions: ReadonlyMap<string, bigint>;
+  readonly versions: ReadonlyMap<string, string>;
 }
 
 export type Freshness = 'fresh' | 'stale' | 'expired';
 
 /** Next.js turns `revalidatePath` into tags that start with this. */
-const PATH_TAG_PREFIX = '_N_T_';
-const ANY_PATH = 'revalidated:any-path';
-const ANY_TAG = 'revalidated:any-tag';
+export const PATH_TAG_PREFIX = '_N_T_';
 /** Differs from the version of every record. */
-const OUTDATED = -1n;
+const OUTDATED = '';
+/** Stands for a revalidation that has not reached the cache. It voids every entry. */
+const UNDELIVERED: Revalidation = {
+  atMs: Infinity,
+  expiresAtMs: 0,
+  isPlaceholder: false,
+  nonce: 0,
+};
 /** A repeated write of a record causes at most a few more misses. */
 const RETRY = { retryWrites: true };
+const DAY_MS = 86_400_000;
+/** Every key but the log has a TTL, because a volatile quota evicts no others. */
+const MAX_TTL_MS = 365 * DAY_MS;
+
+/** The TTL of an entry with the `expire` of Next.js, which is in seconds. */
+export const ttlMsOf = (expire?: number): number =>
+  Math.min(MAX_TTL_MS, Math.ceil((expire || Infinity) * 1000));
 
 const isPath = (tag: string): boolean => tag.startsWith(PATH_TAG_PREFIX);
-/** The record that every revalidation of this kind of tag writes. */
-const commonRecordOf = (tag: string): string => (isPath(tag) ? ANY_PATH : ANY_TAG);
 /** A path always expires at once. */
 const recordsOf = (tag: string): string[] =>
   isPath(tag) ? [`expired:${tag}`] : [`expired:${tag}`, `stale:${tag}`];
+const versionOf = ({ atMs, nonce }: Revalidation): string => `${atMs}:${nonce}`;
+const newNonce = (): number => systemRandom.below(2 ** 32);
+
+function snapshotOf(
+  records: Records,
+  startMs: number,
+  isKnown: (record: Revalidation) => boolean,
+): Snapshot {
+  const versions = [...records].map(
+    ([name, record]) => [name, isKnown(record) ? versionOf(record) : OUTDATED] as const,
+  );
+  return { startMs, versions: new Map(versions) };
+}
 
 /** For a computation that starts after `records` were read. */
 export function snapshotBefore(records: Records): Snapshot {
-  const versions = new Map([...records].map(([name, { version }]) => [name, version]));
-  return { startMs: systemClock.nowMs(), versions };
+  return snapshotOf(records, systemClock.nowMs(), (record) => record !== UNDELIVERED);
 }
 
 /** For a computation that started at `startMs`, before `records` were read. */
 export function snapshotAfter(records: Records, startMs: number): Snapshot {
-  const versionOf = ({ value, version }: VersionedRecord): bigint =>
-    value.isPlaceholder || value.atMs < startMs ? version : OUTDATED;
-  return { startMs, versions: new Map([...records].map(([name, r]) => [name, versionOf(r)])) };
+  return snapshotOf(records, startMs, ({ isPlaceholder, atMs }) => isPlaceholder || atMs < startMs);
 }
 
 /** For a result that contains data from before the last revalidation of `tags`. */
@@ -75,80 +95,118 @@ export function withStaleTags({ startMs, versions }: Snapshot, tags: readonly st
   return { startMs, versions: new Map([...versions, ...outdated]) };
 }
 
-/** `tags` may include some that the snapshot lacks, if `records` come from `readShared`. */
+/** For an entry from before `record`. */
+const freshnessAfter = ({ expiresAtMs }: Revalidation): Freshness =>
+  expiresAtMs <= systemClock.nowMs() ? 'expired' : 'stale';
+
+const worstOf = (all: readonly Freshness[]): Freshness =>
+  all.includes('expired') ? 'expired' : all.includes('stale') ? 'stale' : 'fresh';
+
+/** `tags` may include some that the snapshot lacks, such as the path of a reader of shared data. */
 export function freshnessOf(
   { startMs, versions }: Snapshot,
   tags: readonly string[],
   records: Records,
 ): Freshness {
-  const isUnchanged = (name: string): boolean => versions.get(name) === records.get(name)?.version;
-  let freshness: Freshness = 'fresh';
-  for (const tag of tags) {
-    for (const name of recordsOf(tag)) {
-      const { atMs, expiresAtMs } = (records.get(name) as VersionedRecord).value;
-      if (versions.has(name)) {
-        if (isUnchanged(name)) continue;
-      } else if (isUnchanged(commonRecordOf(tag)) || atMs < startMs) continue;
-      if (expiresAtMs <= systemClock.nowMs()) return 'expired';
-      freshness = 'stale';
-    }
-  }
-  return freshness;
+  const judge = (name: string): Freshness => {
+    const record = records.get(name) as Revalidation;
+    const version = versions.get(name);
+    const isFresh = version === undefined ? record.atMs < startMs : version === versionOf(record);
+    return isFresh ? 'fresh' : freshnessAfter(record);
+  };
+  return worstOf(tags.flatMap(recordsOf).map(judge));
+}
+
+/**
+ * For a page of the build, which may be impossible to render again. In doubt it is stale: if the
+ * log does not reach back to the build, or if a revalidation came shortly before `builtMs`, which
+ * is the time of a file that may have been copied since.
+ */
+export function freshnessOfBuilt(builtMs: number, records: Records): Freshness {
+  const judge = (record: Revalidation): Freshness => {
+    if (record.isPlaceholder) return record.atMs < builtMs ? 'fresh' : 'stale';
+    if (record.atMs >= builtMs) return freshnessAfter(record);
+    return record.atMs < builtMs - DAY_MS ? 'fresh' : 'stale';
+  };
+  return worstOf([...records.values()].map(judge));
 }
 
 export class Revalidations {
   readonly #keys: KeyNamespace;
+  readonly #log: RevalidationLog;
 
   constructor(keys: KeyNamespace) {
     this.#keys = keys;
+    this.#log = new RevalidationLog(keys);
   }
 
   /** Reads the records of `tags`, and creates those that are missing. */
-  read(tags: readonly string[]): Promise<Records> {
-    return this.#read(tags.flatMap(recordsOf));
+  async read(tags: readonly string[]): Promise<Records> {
+    const names = [...new Set(tags.flatMap(recordsOf))];
+    const found = await Promise.all(names.map((name) => this.#find(name)));
+    const records = new Map(names.map((name, at) => [name, found[at]]));
+    const missing = names.filter((name) => records.get(name) === undefined);
+    if (missing.length > 0) {
+      const creations = (await this.#log.read(missing)).map(async (last, at) => {
+        const name = missing[at] as string;
+        records.set(name, await this.#create(name, last));
+      });
+      await Promise.all(creations);
+    }
+    return records as Records;
   }
 
-  /** Like `read`, for an entry whose readers bring tags of their own, such as their paths. */
-  readShared(tags: readonly string[]): Promise<Records> {
-    return this.#read([ANY_PATH, ANY_TAG, ...tags.flatMap(recordsOf)]);
+  async #find(name: string): Promise<Revalidation | undefined> {
+    if (this.#keys.backlog.has(name)) return UNDELIVERED;
+    const found = await this.#keys.client.getWithMeta<Revalidation>(this.#keys.key(name));
+    // The expiry of a record that is in use would void all of its entries at once.
+    if (found !== undefined && (found.ttlMs ?? 0) < MAX_TTL_MS / 2) {
+      this.#keys.touch(name, MAX_TTL_MS).catch(ignore);
+    }
+    return found?.value;
   }
 
-  async #read(names: readonly string[]): Promise<Records> {
-    const reads = [...new Set(names)].map(async (name) => {
-      const key = this.#keys.key(name);
-      const found = await this.#keys.client.getWithMeta<Revalidation>(key);
-      return [name, found ?? (await this.#create(key))] as const;
-    });
-    return new Map(await Promise.all(reads));
+  async #create(name: string, last: LastRevalidation): Promise<Revalidation> {
+    const value = { ...last, expiresAtMs: 0, nonce: newNonce() };
+    const options = { ...RETRY, ttl: MAX_TTL_MS, ifAbsent: true, returnOld: true };
+    const { client } = this.#keys;
+    const { old } = await client.setWithMeta<Revalidation>(this.#keys.key(name), value, options);
+    return old ?? value;
   }
 
-  async #create(key: string): Promise<VersionedRecord> {
-    const value = { atMs: systemClock.nowMs(), expiresAtMs: 0, isPlaceholder: true };
-    const options = { ...RETRY, ifAbsent: true, returnOld: true };
-    const { old, version } = await this.#keys.client.setWithMeta<Revalidation>(key, value, options);
-    return { value: old ?? value, version: version as bigint };
-  }
-
-  async revalidate(tags: readonly string[], durations: Durations | undefined): Promise<void> {
+  /** If this fails, the tags are misses in this process until a repetition has succeeded. */
+  async revalidate(tags: readonly string[], durations?: Durations): Promise<void> {
     const staleMs = durations === undefined ? 0 : (durations.expire ?? Infinity) * 1000;
+    const expiresAtMs = systemClock.nowMs() + staleMs;
+    const expiries = tags.map(
+      (tag): Expiry =>
+        staleMs > 0 && !isPath(tag) ? [`stale:${tag}`, expiresAtMs] : [`expired:${tag}`, 0],
+    );
+    try {
+      await this.#deliver(expiries);
+    } catch (error) {
+      for (const expiry of expiries) {
+        this.#keys.backlog.add(expiry[0], () => this.#deliver([expiry]), error);
+      }
+      throw error;
+    }
+  }
+
+  async #deliver(expiries: readonly Expiry[]): Promise<void> {
+    if (expiries.length === 0) return;
     // A page that starts while the first write is on its way can still read old data, and would
     // pass for newer than the revalidation. The time of the second write is after its start.
-    await this.#write(tags, staleMs);
-    await this.#write(tags, staleMs);
+    await this.#write(expiries, systemClock.nowMs());
+    const atMs = systemClock.nowMs();
+    const names = expiries.map(([name]) => name);
+    await Promise.all([this.#write(expiries, atMs), this.#log.add(names, atMs)]);
   }
 
-  async #write(tags: readonly string[], staleMs: number): Promise<void> {
-    const atMs = systemClock.nowMs();
-    const expiries = new Map<string, number>();
-    for (const tag of tags) {
-      if (staleMs > 0 && !isPath(tag)) expiries.set(`stale:${tag}`, atMs + staleMs);
-      else expiries.set(`expired:${tag}`, 0);
-      expiries.set(commonRecordOf(tag), 0);
-    }
-    const writes = [...expiries].map(([name, expiresAtMs]): [string, Revalidation] => [
+  async #write(expiries: readonly Expiry[], atMs: number): Promise<void> {
+    const writes = expiries.map(([name, expiresAtMs]): [string, Revalidation] => [
       this.#keys.key(name),
-      { atMs, expiresAtMs, isPlaceholder: false },
+      { atMs, expiresAtMs, isPlaceholder: false, nonce: newNonce() },
     ]);
-    await this.#keys.client.setMany(writes, RETRY);
+    await this.#keys.client.setMany(writes, { ...RETRY, ttl: MAX_TTL_MS });
   }
 }

@@ -1,13 +1,14 @@
 /** The store of the results of Next.js's `'use cache'`. */
 import { systemClock } from '../base/clock.js';
 import { ignore } from '../base/ignore.js';
-import { toBase64Url } from '../protocol/base64Url.js';
+import { digestOf } from './digest.js';
 import type { KeyNamespace } from './keyNamespace.js';
 import {
   freshnessOf,
   type Revalidations,
   type Snapshot,
   snapshotAfter,
+  ttlMsOf,
 } from './nextRevalidations.js';
 
 /** `ReadableStream`, written so that the types also compile without those of the DOM or Node.js. */
@@ -39,10 +40,7 @@ function streamOf(bytes: Uint8Array): ReadableStream<Uint8Array> {
 }
 
 /** A key has the arguments of the call, so it can be long, private, and not valid Unicode. */
-async function nameOf(key: string): Promise<string> {
-  const hash = await crypto.subtle.digest('SHA-256', new TextEncoder().encode(JSON.stringify(key)));
-  return `function:${toBase64Url(new Uint8Array(hash))}`;
-}
+const nameOf = async (key: string): Promise<string> => `function:${await digestOf(key)}`;
 
 export class UseCacheStore {
   readonly #keys: KeyNamespace;
@@ -58,8 +56,8 @@ export class UseCacheStore {
   async get(key: string, softTags: readonly string[]): Promise<UseCacheEntry | undefined> {
     await this.#pendingWrites.get(key);
     const [found, ofReader] = await Promise.all([
-      this.#keys.client.get<StoredEntry>(this.#keys.key(await nameOf(key))),
-      this.#revalidations.readShared(softTags),
+      this.#keys.get<StoredEntry>(await nameOf(key)),
+      this.#revalidations.read(softTags),
     ]);
     if (found === undefined) return undefined;
     const { snapshot, value, ...entry } = found;
@@ -86,8 +84,8 @@ export class UseCacheStore {
     const bytes = await new Response(stream).arrayBuffer().catch(ignore);
     if (bytes === undefined || entry.expire <= 0) return;
     const startMs = systemClock.nowMs() - Math.ceil(nextClockMs() - entry.timestamp);
-    const snapshot = snapshotAfter(await this.#revalidations.readShared(entry.tags), startMs);
+    const snapshot = snapshotAfter(await this.#revalidations.read(entry.tags), startMs);
     const stored: StoredEntry = { ...entry, value: new Uint8Array(bytes), snapshot };
-    await this.#keys.set(await nameOf(key), stored, Math.ceil(entry.expire * 1000));
+    await this.#keys.set(await nameOf(key), stored, ttlMsOf(entry.expire), { keepInOutage: true });
   }
 }

@@ -3,7 +3,12 @@ import type { Client } from '../client/client.js';
 import { connect } from '../client/index.js';
 import type { ClientOptions } from '../client/options.js';
 import { InvalidArgumentError } from '../protocol/errors.js';
-import { type AdapterOptions, type KeyNamespace, openNamespace } from './keyNamespace.js';
+import {
+  type AdapterOptions,
+  fromDigits,
+  type KeyNamespace,
+  openNamespace,
+} from './keyNamespace.js';
 
 /** Options of `orlopDriver`. The default prefix is `unstorage:`. */
 export interface DriverOptions extends AdapterOptions {
@@ -41,7 +46,8 @@ export interface OrlopDriver {
 
 const DEFAULT_PREFIX = 'unstorage:';
 
-function millisecondsOf(ttl: number | undefined): number | undefined {
+function millisecondsOf(seconds: number | undefined): number | undefined {
+  const ttl = fromDigits(seconds);
   if (ttl !== undefined && !(typeof ttl === 'number' && ttl >= 0)) {
     throw new InvalidArgumentError('ttl must be a number of seconds, 0 or more');
   }
@@ -50,21 +56,20 @@ function millisecondsOf(ttl: number | undefined): number | undefined {
 
 function createDriver(keys: () => KeyNamespace, defaultTtl: number | undefined): OrlopDriver {
   const defaultMs = millisecondsOf(defaultTtl);
-  const get = async <T>(key: string): Promise<T | null> =>
-    (await keys().client.get<T>(keys().key(key))) ?? null;
+  const get = async <T>(key: string): Promise<T | null> => (await keys().get<T>(key)) ?? null;
   const set = async (key: string, value: unknown, { ttl }: WriteOptions = {}): Promise<void> =>
-    keys().set(key, value, ttl === undefined ? defaultMs : millisecondsOf(ttl));
+    void (await keys().set(key, value, ttl === undefined ? defaultMs : millisecondsOf(ttl)));
   return {
     name: 'orlop',
     flags: { ttl: true },
-    hasItem: async (key) => keys().client.has(keys().key(key)),
+    hasItem: async (key) => keys().has(key),
     getItem: get,
     getItemRaw: get,
     setItem: set,
     setItemRaw: set,
-    removeItem: async (key) => void (await keys().client.del(keys().key(key))),
+    removeItem: async (key) => void (await keys().delete(key)),
     async getMeta(key) {
-      const ttlMs = await keys().client.ttl(keys().key(key));
+      const ttlMs = await keys().ttl(key);
       if (ttlMs === undefined) return null;
       return Number.isFinite(ttlMs) ? { ttl: ttlMs / 1000 } : {};
     },

@@ -70,6 +70,16 @@ export function describeSessions(deployment: Deployment): void {
     expect(await keysOf(deployment.first)).toEqual(['other']);
   });
 
+  it('continues a session that is stored as JSON text, as by every release', async () => {
+    const url = await listen(withSessions(deployment.everywhere));
+    const visit = browser();
+    await visit(url, 'POST');
+    const [key = ''] = await keysOf(deployment.first);
+    await deployment.first.set(key, '{"cookie":{"originalMaxAge":null,"path":"/"},"visits":7}');
+    await visit(url, 'POST');
+    expect(await (await visit(url)).json()).toBe(8);
+  });
+
   it('fails a request instead of starting a new session if the cache fails', async () => {
     const visit = browser();
     await visit(await listen(withSessions(deployment.first)), 'POST');

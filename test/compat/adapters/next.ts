@@ -19,6 +19,7 @@ import {
 } from './deployment.js';
 
 const NEXT = join(import.meta.dirname, 'node_modules', 'next', 'dist', 'bin', 'next');
+const START = [NEXT, 'start', '--hostname', '127.0.0.1', '--port', '0'];
 const UNREACHABLE = 'ws://127.0.0.1:1';
 
 /** One deployment of the application. */
@@ -91,14 +92,14 @@ async function build(release: Release): Promise<void> {
     `import example from './example.mjs';
     export default { ...example, ...${JSON.stringify({ cacheComponents, experimental })} };`,
   );
-  const output = await runProgram(folder, [NEXT, 'build'], variablesOf(release, UNREACHABLE));
+  const variables = { ...variablesOf(release, UNREACHABLE), CMS_KEY: 'key' };
+  const output = await runProgram(folder, [NEXT, 'build'], variables);
   expect(output).not.toMatch(/@orlop|cacheHandler\.mjs/);
 }
 
 function start(release: Release, url: string, timeoutMs = 30_000): Promise<Instance> {
-  const args = [NEXT, 'start', '--hostname', '127.0.0.1', '--port', '0'];
   const variables = { ...variablesOf(release, url), CACHE_TIMEOUT_MS: `${timeoutMs}` };
-  return startInstance(folderOf(release), args, variables);
+  return startInstance(folderOf(release), START, variables);
 }
 
 /** `data` is that of the origin, and `render` differs for each rendering. */
@@ -173,7 +174,7 @@ function describeSharing(site: Site): void {
     expect(await (await fetch(`${site.at(0).url}/api/edge`)).text()).toBe('runtime=edge');
   });
 
-  it.each(['/products/shared', '/prices/shared', '/blocking/shared', '/fixed/listed'])(
+  it.each(['/products/shared', '/prices/shared', '/blocking/shared'])(
     'renders %s once for both instances',
     async (path) => {
       const first = await site.one(path);
@@ -183,18 +184,23 @@ function describeSharing(site: Site): void {
     },
   );
 
-  it('shares the response of a route handler', async () => {
-    const first = await site.one('/route');
-    await site.stored(/^next:route:/, 'route');
-    expect(await site.two('/route')).toEqual(first);
-  });
+  it.each(['/route', '/fixed/listed', '/prices/tea'])(
+    'renews %s of the build for both instances, since a new cache cannot vouch for it',
+    async (path) => {
+      origin.data++;
+      const built = await site.one(path);
+      expect(built.data).toBeLessThan(2);
+      await site.stored(new RegExp(`^next:route:.*${path}$`));
+      const renewed = await site.two(path);
+      expect(renewed.render).not.toBe(built.render);
+      expect(await site.one(path)).toEqual(renewed);
+    },
+  );
 
   it.each(['fetched', 'cached', 'remote'])(
     'shares %s data between routes, and renews it for a route that did not load it',
     async (source) => {
       const query = `?source=${source}&name=${source}`;
-      // A path that the cache has never seen counts as revalidated by any `revalidatePath`.
-      await site.two(`/live/b?source=${source}&name=known`);
       expect((await site.one(`/live/a${query}`)).data).toBe(1);
       await site.stored(/^next:(data|function):/, source);
       origin.data++;
@@ -204,9 +210,10 @@ function describeSharing(site: Site): void {
     },
   );
 
-  it('uses no page of the build, whose revalidations it cannot know', async () => {
-    origin.data++;
-    expect((await site.one('/products/tea')).data).toBe(2);
+  it('keeps serving a page that only the build can render', async () => {
+    const built = await site.one('/about');
+    await site.stored(/^next:route:.*\/about$/);
+    expect([await site.one('/about'), await site.two('/about')]).toEqual([built, built]);
   });
 }
 
@@ -323,10 +330,102 @@ function describeRelease(deployment: Deployment, release: Release): void {
     for (const path of ['/products/a', '/prices/a', '/live/a?source=remote', '/route']) {
       expect((await visit(alone, path)).data).toBe(1);
     }
+    for (let visits = 0; visits < 3; visits++) await visit(alone, '/about');
     expect((await post(alone, { tag: 'a' })).status).toBe(200);
     expect((await submit(alone, 'a')).status).toBe(200);
     await expect.poll(alone.output).toContain('Failed to update prerender cache');
     await expect.poll(alone.output).toContain('failed to revalidate');
+  });
+}
+
+/** Starts a copy of the build without the handlers. Next.js's own cache writes into the build. */
+function startWithOwnCache(release: Release): Promise<Instance> {
+  const folder = copyApplication(folderOf(release), 'next-own');
+  const file = join(folder, '.next', 'required-server-files.json');
+  const manifest = JSON.parse(readFileSync(file, 'utf8'));
+  Object.assign(manifest.config, { cacheHandler: undefined, cacheHandlers: {} });
+  writeFileSync(file, JSON.stringify(manifest));
+  const config = { cacheComponents: release.cacheComponents, deploymentId: release.id };
+  writeFileSync(join(folder, 'next.config.mjs'), `export default ${JSON.stringify(config)};`);
+  return startInstance(folder, START, variablesOf(release, UNREACHABLE));
+}
+
+const MENU = '?source=fetched&name=menu';
+
+/** A path is a visit. An object is a change of the origin's data, with its revalidation. */
+const STEPS: (string | object)[] = [
+  ...['/about', '/products/tea', '/prices/tea', '/route', '/fixed/listed', `/live/a${MENU}`],
+  { path: '/contact' },
+  ...[`/live/b${MENU}`, `/live/c${MENU}`, '/products/tea', '/about'],
+  { tag: 'tea', profile: { expire: 0 } },
+  ...['/products/tea', '/prices/tea', '/route', '/about'],
+  { path: '/live/d' },
+  ...[`/live/a${MENU}`, `/live/d${MENU}`],
+  { path: '/route' },
+  ...['/route', '/products/new', '/products/new'],
+];
+
+/** Resolves to the data that each visit has shown, and the names that it had loaded. */
+async function takeSteps(instance: Instance, settle: () => Promise<unknown>): Promise<string[]> {
+  const seen: string[] = [];
+  origin.data = 2;
+  for (const step of STEPS) {
+    origin.loads.length = 0;
+    if (typeof step === 'string') {
+      const { data } = await visit(instance, step);
+      seen.push(`${step}: data ${data}, loaded [${[...new Set(origin.loads)]}]`);
+    } else {
+      origin.data++;
+      await post(instance, step);
+    }
+    await settle();
+  }
+  return seen;
+}
+
+function describeBuiltPages(deployment: Deployment): void {
+  const LOG = 'next:revalidations';
+  async function startNew(starting = start(FIRST, deployment.urls[0] as string)) {
+    const instance = await starting;
+    onTestFinished(async () => void (await instance.stop()));
+    return instance;
+  }
+
+  /** Next.js writes after it has responded, so this waits until nothing changes any more. */
+  async function settle(): Promise<void> {
+    const versions = async (): Promise<string> => {
+      const keys = (await keysOf(deployment.first)).filter((key) => key !== LOG);
+      const items = await Promise.all(keys.map((key) => deployment.first.getWithMeta(key)));
+      return items.map((item) => item?.version).join();
+    };
+    for (let last = '', quiet = 0; quiet < 3; await sleep(50)) {
+      const now = await versions();
+      [last, quiet] = [now, now === last ? quiet + 1 : 0];
+    }
+  }
+
+  // The cache has been in use since before the build.
+  beforeEach(async () => void (await deployment.everywhere.sortedSets.set(LOG, { horizon: 0 })));
+
+  it("shows the same data and loads the same as Next.js's own cache, step by step", async () => {
+    const own = await takeSteps(await startNew(startWithOwnCache(FIRST)), () => sleep(50));
+    expect(await keysOf(deployment.first)).toEqual([LOG]);
+    expect(own).toContain('/products/tea: data 1, loaded []');
+    expect(await takeSteps(await startNew(), settle)).toEqual(own);
+  });
+
+  it('does not return to a page that was revalidated or replaced, after an eviction', async () => {
+    const site = new Site(deployment, FIRST);
+    const [writer, reader] = [await startNew(), await startNew()];
+    const built = await visit(writer, '/blocking/listed');
+    await fetch(`${writer.url}/api/renew?path=/blocking/listed`);
+    origin.data++;
+    await post(writer, { tag: 'tea', profile: { expire: 0 } });
+    await site.stored(/^next:expired:tea$/);
+    await settle();
+    await deployment.everywhere.delMany((await keysOf(deployment.first)).filter((k) => k !== LOG));
+    expect((await visit(reader, '/products/tea')).data).toBe(2);
+    expect(await visit(reader, '/blocking/listed')).not.toEqual(built);
   });
 }
 
@@ -349,6 +448,8 @@ export function describeNext(deployment: Deployment): void {
   beforeEach(() => void Object.assign(origin, { data: 1, isDown: false, loads: [] }));
 
   describe.each(RELEASES)('the deployment $id', (release) => describeRelease(deployment, release));
+
+  describe('the pages of the build', () => describeBuiltPages(deployment));
 
   it("loads 'use cache' once for concurrent misses on one instance", async () => {
     const site = new Site(deployment, FIRST);

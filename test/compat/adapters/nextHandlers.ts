@@ -3,9 +3,10 @@
  * follow. Sources are files in next/dist.
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
+import { stat } from 'node:fs/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { CacheEntry, CacheHandler } from 'next/dist/server/lib/cache-handlers/types.js';
-import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { createCacheHandler } from '../../../src/adapters/next.js';
 import type { Durations } from '../../../src/adapters/nextRevalidations.js';
 import { systemClock } from '../../../src/base/clock.js';
@@ -14,15 +15,16 @@ import { closedClient, type Deployment, keysOf } from './deployment.js';
 
 const MAX = { expire: 31_536_000 };
 const PATH = '_N_T_/one';
+const LOG = 'next:revalidations';
 const nowMs = (): number => performance.timeOrigin + performance.now();
 /** Separates two events on a clock of whole milliseconds. */
 const tick = (): Promise<void> => sleep(5);
 
 /** A new instance of the `cacheHandler`, as each request gets. */
-function requestOf(client: Client, builtFor = 'one', Handler = createCacheHandler(client)) {
+export function requestOf(client: Client, builtFor = 'one', Handler = createCacheHandler(client)) {
   const readFile = async (path: string): Promise<string> =>
     path.endsWith('BUILD_ID') ? 'same' : JSON.stringify({ config: { deploymentId: builtFor } });
-  return new Handler({ fs: { readFile }, serverDistDir: '' });
+  return new Handler({ fs: { readFile, stat }, serverDistDir: '' });
 }
 
 function entryOf(text: string, more: Partial<CacheEntry> = {}): CacheEntry {
@@ -31,7 +33,7 @@ function entryOf(text: string, more: Partial<CacheEntry> = {}): CacheEntry {
   return { value, tags: ['a'], timestamp: nowMs(), ...lifetime, ...more };
 }
 
-function captureErrors(): () => string {
+export function captureErrors(): () => string {
   const log = vi.spyOn(console, 'error').mockReturnValue();
   onTestFinished(() => log.mockRestore());
   return () => log.mock.calls.join();
@@ -155,6 +157,34 @@ function describeKind(deployment: Deployment, kind: Kind): void {
   });
 }
 
+function describeKeys(deployment: Deployment, kind: Kind): void {
+  it('is a hit after its keys were copied with new versions, as orlop warm does', async () => {
+    const { everywhere } = deployment;
+    await (await kind.start(everywhere))();
+    for (const key of await keysOf(everywhere)) {
+      if (key !== LOG) await everywhere.set(key, await everywhere.get(key), { keepTtl: true });
+    }
+    expect(await kind.state(deployment.first)).toBe('fresh');
+  });
+
+  it('leaves only the log without a TTL, so that a volatile quota can evict the rest', async () => {
+    const { everywhere } = deployment;
+    await (await kind.start(everywhere))();
+    await createCacheHandler(everywhere).updateTags(['b'], MAX);
+    const keys = await keysOf(everywhere);
+    const ttls = await Promise.all(keys.map((key) => everywhere.ttl(key)));
+    expect(keys.filter((_, at) => ttls[at] === Infinity)).toEqual([LOG]);
+  });
+
+  it('extends a record that it reads, and stays a hit', async () => {
+    await (await kind.start(deployment.first))();
+    await deployment.everywhere.touch('next:expired:a', '1h');
+    await kind.state(deployment.first);
+    await expect.poll(() => deployment.first.ttl('next:expired:a')).toBeGreaterThan(3_600_000);
+    expect(await kind.state(deployment.first)).toBe('fresh');
+  });
+}
+
 function describeUseCache(deployment: Deployment): void {
   const create = (client = deployment.everywhere): CacheHandler => createCacheHandler(client);
 
@@ -180,7 +210,7 @@ function describeUseCache(deployment: Deployment): void {
 
   it.each([
     [3600, 1],
-    [4_294_967_294, Infinity],
+    [4_294_967_294, 8760],
   ])('with an expire of %i s, keeps an entry for %d hours', async (expire, hours) => {
     await create().set('key', Promise.resolve(entryOf('value', { expire })));
     const key = (await keysOf(deployment.first)).find((name) => name.startsWith('next:function:'));
@@ -239,6 +269,58 @@ function describeCacheHandler(deployment: Deployment): void {
   });
 }
 
+/** Entries that routes share, read from a path whose record the cache lacks. */
+function describeSharedKind(deployment: Deployment, kind: Kind): void {
+  const NEW_PATH = '_N_T_/new';
+  const revalidate = (tags: string[]) => createCacheHandler(deployment.everywhere).updateTags(tags);
+  const stateOnNewPath = () => kind.state(deployment.first, NEW_PATH);
+
+  beforeEach(async () => {
+    await (await kind.start(deployment.first))();
+    await tick();
+  });
+
+  it('is a hit after the revalidation of another path', async () => {
+    await revalidate(['_N_T_/contact']);
+    expect(await stateOnNewPath()).toBe('fresh');
+  });
+
+  it.each([
+    ['its record was evicted', [], 0],
+    ['its record and the log were evicted', [LOG], 0],
+    ['its record was evicted and the log was trimmed', [], 4100],
+  ])('is a miss after the revalidation of that path, if %s', async (_, evicted, later) => {
+    await revalidate([NEW_PATH]);
+    await tick();
+    await revalidate(Array.from({ length: later }, (_, n) => `_N_T_/${n}`));
+    await deployment.everywhere.delMany([`next:expired:${NEW_PATH}`, ...evicted]);
+    expect(await stateOnNewPath()).toBe('miss');
+    expect(await deployment.first.sortedSets.size(LOG)).toBeLessThan(4096);
+  });
+}
+
+function describeEarlierRelease(deployment: Deployment): void {
+  const record = () => ({ atMs: Date.now(), expiresAtMs: 0, isPlaceholder: false });
+
+  it('misses an entry that names the versions of keys', async () => {
+    const { first } = deployment;
+    const { version } = await first.setWithMeta('next:expired:a', record());
+    const snapshot = { startMs: Date.now() + 1, versions: new Map([['expired:a', version]]) };
+    await first.set('next:data:key', { value: { kind: 'FETCH' }, lastModified: nowMs(), snapshot });
+    expect(await KINDS.data.state(first)).toBe('miss');
+  });
+
+  it('sees each revalidation by an instance that writes no nonce', async () => {
+    for (let round = 0; round < 2; round++) {
+      await (await KINDS.route.start(deployment.first))();
+      expect(await KINDS.route.state(deployment.first)).toBe('fresh');
+      await deployment.first.set('next:expired:a', record());
+      expect(await KINDS.route.state(deployment.first)).toBe('miss');
+      await tick();
+    }
+  });
+}
+
 function describeRendering(deployment: Deployment): void {
   it.each([
     ['not renewed', 'stale'],
@@ -288,9 +370,16 @@ function describeRendering(deployment: Deployment): void {
 }
 
 export function describeNextHandlers(deployment: Deployment): void {
-  describe.each(Object.entries(KINDS))('%s', (_, kind) => describeKind(deployment, kind));
+  describe.each(Object.entries(KINDS))('%s', (_, kind) => {
+    describeKind(deployment, kind);
+    describeKeys(deployment, kind);
+  });
   describe('cacheHandlers (server/lib/cache-handlers/types.d.ts)', () =>
     describeUseCache(deployment));
   describe('cacheHandler', () => describeCacheHandler(deployment));
+  describe.each(['data', "'use cache'"] as const)('%s on a new path', (name) =>
+    describeSharedKind(deployment, KINDS[name]),
+  );
+  describe('beside an earlier release', () => describeEarlierRelease(deployment));
   describe('during a rendering', () => describeRendering(deployment));
 }
