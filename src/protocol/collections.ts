@@ -48,6 +48,11 @@ export interface CollectionEdit {
     | undefined;
   /** A field, a member, an index of a list, or the id of a stream's entry. */
   readonly remove?: JsonBytes | number | undefined;
+  /** The element that is replaced or removed, as it must still be; null if `put` must be new. */
+  readonly expect?:
+    | { readonly value: JsonBytes; readonly score?: string | undefined }
+    | null
+    | undefined;
   readonly ttl_ms?: number | undefined;
 }
 

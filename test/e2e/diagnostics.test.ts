@@ -280,6 +280,37 @@ it('edits a collection through any node, on a condition', async () => {
   expect((await call('/v1/collections/c:list?member=a')).status).toBe(400);
 });
 
+it('an edit with expect compares only its element, and replaces no other', async () => {
+  await client.call('ZADD', 'e:zset', 1e21, 'a', '-inf', 'b', 0.1, 'c');
+  await client.call('SADD', 'e:set', 'a', 'b');
+  await client.call('RPUSH', 'e:list', '', Uint8Array.of(0xff, 0));
+  const [a, b, c] = [{ value: 'a' }, { value: 'b' }, { value: 'c' }];
+  const edits = [
+    ['zset', { put: { ...b, score: '1' }, remove: 'a', expect: { ...a, score: '1e21' } }, 'EXISTS'],
+    ['zset', { put: { ...c, score: '1' }, expect: { ...c, score: '0.2' } }, 'VERSION_MISMATCH'],
+    ['zset', { put: { ...c, score: '1' }, expect: null }, 'EXISTS'],
+    ['zset', { put: { ...c, score: '1' }, expect: c }, 'BAD_REQUEST'],
+    ['zset', { remove: 'b', expect: { ...b, score: '-inf' } }, ''],
+    ['zset', { put: { ...b, score: '1' }, expect: null }, ''],
+    ['set', { put: b, remove: 'a', expect: a }, 'EXISTS'],
+    ['set', { put: c, remove: 'a', expect: a }, ''],
+    ['set', { remove: 'a', expect: a }, 'VERSION_MISMATCH'],
+    ['list', { remove: 1, expect: { value: '' } }, 'VERSION_MISMATCH'],
+    ['list', { remove: 1, expect: { value: { base64: '/wA=' } } }, ''],
+    ['list', { put: { ...a, index: 0 }, expect: { value: '' } }, ''],
+    ['list', { put: a, expect: null }, 'BAD_REQUEST'],
+  ] as const;
+  for (const [n, [type, edit, code]] of edits.entries()) {
+    const headers = { 'content-type': 'application/json', 'orlop-level': 'all' };
+    const init = { method: 'POST', headers, body: JSON.stringify({ type, ...edit }) };
+    const { text } = await call(`/v1/collections/e:${type}`, 'admin', init, servers[n % 3]);
+    expect(text && JSON.parse(text).code, init.body).toBe(code);
+  }
+  expect(await client.call('ZRANGE', 'e:zset', 0, -1)).toEqual(['c', 'b', 'a']);
+  expect((await json('/v1/collections/e:set')).elements).toEqual([b, c]);
+  expect((await json('/v1/collections/e:list')).elements).toEqual([a]);
+});
+
 it('PATCH changes only the TTL, on a condition', async () => {
   await client.set('p', 'kept');
   const patch = (target: string, headers = {}) =>

@@ -21,6 +21,42 @@ const MARKER_BYTES = 16;
 const DECIMAL = /^[+-]?(\d+(?:\.\d*)?|\.\d+)(?:e[+-]?\d+)?$/i;
 const INFINITE = /^[+-]?inf(?:inity)?$/i;
 const REMOVALS = { hash: 'HDEL', set: 'SREM', zset: 'ZREM', stream: 'XDEL' } as const;
+const READS = { hash: 'HGET', list: 'LINDEX', set: 'SISMEMBER', zset: 'ZSCORE' } as const;
+
+/**
+ * Runs the commands of an edit if its element is as expected. Watching the key would not do,
+ * because the version of a busy collection changes faster than anyone can read it. The arguments
+ * are one of `READS`, the element's name or index, its expected reply after a `=` or else nothing,
+ * the name that it gets, and the commands without their key, each after its number of words.
+ */
+const IF_EXPECTED = `
+local key, read, name, expected, newName = KEYS[1], unpack(ARGV, 1, 4)
+local function find(element)
+  local reply = redis.call(read, key, element)
+  return reply ~= 0 and reply and '=' .. reply or ''
+end
+local found = find(name)
+if read == 'ZSCORE' and tonumber(found:sub(2)) == (tonumber(expected:sub(2)) or '') then
+  found = expected
+end
+if found ~= expected and expected ~= '' then
+  return redis.error_reply('MISMATCH the element has changed since it was read')
+end
+if found ~= expected or (newName ~= name and find(newName) ~= '') then
+  return redis.error_reply('EXISTS an element with this name exists already')
+end
+local expiry = -1
+if read == 'HGET' and newName ~= name then
+  expiry = redis.call('HPEXPIRETIME', key, 'FIELDS', 1, name)[1]
+end
+local at = 5
+while ARGV[at] do
+  redis.call(ARGV[at + 1], key, unpack(ARGV, at + 2, at + ARGV[at]))
+  at = at + ARGV[at] + 1
+end
+if expiry > 0 then
+  redis.call('HPEXPIREAT', key, string.format('%.0f', expiry), 'FIELDS', 1, newName)
+end`;
 
 function putCommand({ type, put }: CollectionEdit): Command | undefined {
   if (put === undefined) return undefined;
@@ -61,6 +97,21 @@ function bytesOf(argument: Argument): Uint8Array {
   return textBytes(String(argument));
 }
 
+/** The arguments of `IF_EXPECTED` that precede the commands. */
+function expectationOf({ type, put, remove, expect }: CollectionEdit): Argument[] {
+  const putName = type === 'list' ? put?.index : (put?.field ?? put?.value);
+  const name = remove ?? putName;
+  if (type === 'stream' || name === undefined || (type === 'list' && typeof name !== 'number'))
+    throw new InvalidArgumentError('expect needs a field, a member, or an index of a list');
+  if (!expect && remove !== undefined)
+    throw new InvalidArgumentError('expect must not be null with remove');
+  if (expect && (type === 'zset') !== (expect.score !== undefined))
+    throw new InvalidArgumentError('expect.score is needed for a sorted set, and only for that');
+  const reply = expect && bytesOf(type === 'set' ? 1 : (expect.score ?? expect.value));
+  const expected = reply ? Buffer.concat([textBytes('='), reply]) : '';
+  return [READS[type], name, expected, putName ?? name];
+}
+
 /** The conditions are those of a PUT, as far as a watched version can express them. */
 function watchedOf(key: Uint8Array, headers: RequestHeaders): WatchedKey[] {
   let condition: Condition;
@@ -85,9 +136,16 @@ export function collectionEditRequest(
   if (edit.ttl_ms !== undefined && watched[0]?.version !== 0n)
     throw new InvalidArgumentError('ttl_ms needs If-None-Match: *');
   const expire: Command | undefined = edit.ttl_ms ? ['PEXPIRE', edit.ttl_ms] : undefined;
-  const commands = [putCommand(edit), ...removeCommands(edit), expire]
-    .filter((command) => command !== undefined)
-    .map(([name, ...args]) => [name, key, ...args].map(bytesOf));
+  const changes = [putCommand(edit), ...removeCommands(edit), expire].filter(
+    (command) => command !== undefined,
+  );
+  const script = (): Argument[] => [
+    ...['EVAL', IF_EXPECTED, 1, key, ...expectationOf(edit)],
+    ...changes.flatMap((command) => [command.length, ...command]),
+  ];
+  const calls =
+    edit.expect === undefined ? changes.map(([name, ...args]) => [name, key, ...args]) : [script()];
+  const commands = calls.map((words) => words.map(bytesOf));
   return { id: 0, opcode: OP_CALL, key, value: encodeCall({ version: 2, commands, watched }) };
 }
 

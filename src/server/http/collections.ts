@@ -20,6 +20,8 @@ const FAILURES: readonly (readonly [RegExp, StatusName])[] = [
   [/^WRONGTYPE/, 'WRONG_TYPE'],
   [/^NOGROUP/, 'NOT_FOUND'],
   [/^NOPERM/, 'FORBIDDEN'],
+  [/^MISMATCH/, 'VERSION_MISMATCH'],
+  [/^EXISTS/, 'EXISTS'],
   [/ exceeds? /, 'TOO_LARGE'],
   [/ is corrupt/, 'CORRUPT'],
 ];

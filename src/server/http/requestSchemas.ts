@@ -104,6 +104,11 @@ function editOf<Type extends string, Put extends z.ZodRawShape, Name extends z.Z
     type: z.literal(type),
     put: z.strictObject(put).optional().describe('The element to add or to change.'),
     remove: remove.optional().describe('The field, member or index to remove after that.'),
+    expect: z
+      .strictObject({ value: bytes, score: z.string().optional() })
+      .nullable()
+      .optional()
+      .describe('The element that is replaced or removed, as it was read; null if `put` is new.'),
     ttl_ms: z
       .int()
       .min(1)
