@@ -8,7 +8,7 @@ import { Shell } from './shell.tsx';
 import { useStore } from './store.js';
 import { Loaded } from './ui/states.tsx';
 
-/** Roles can change while the page is open. This also notices a lost connection on every page. */
+/** Roles can change while the page is open. */
 const USER_POLL_MS = 15_000;
 
 function Console() {

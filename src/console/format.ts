@@ -20,7 +20,10 @@ function scaled(value: number, step: number, units: readonly string[]): string {
   return `${SHORT.format(value / step ** unit)} ${units[unit]}`;
 }
 
-export const formatCount = orMissing((value) => INTEGER.format(value));
+/** A larger number has been rounded in JSON, so its digits would be wrong. */
+export const formatCount = orMissing((value) =>
+  value > Number.MAX_SAFE_INTEGER ? `≈ ${value.toExponential(2)}` : INTEGER.format(value),
+);
 export const formatCompact = orMissing((value) => COMPACT.format(value));
 export const formatRate = orMissing((value) => `${COMPACT.format(value)}/s`);
 export const formatPercent = orMissing((value) => `${SHORT.format(value)}%`);

@@ -2,8 +2,9 @@
 import { useEffect, useRef } from 'react';
 import type { WhoAmI } from '../protocol/http/diagnostics.js';
 import { STATUS_PATH } from './api/clusterPaths.js';
-import { authorization, isConnected, setAuthorization } from './api/http.js';
+import { authorization, isConnected, sendHeartbeat, setAuthorization } from './api/http.js';
 import { useDenial } from './api/permissions.js';
+import { useResource } from './api/resource.js';
 import { ClusterPage } from './cluster/clusterPage.tsx';
 import { DiagnosticsPage } from './diagnostics/diagnosticsPage.tsx';
 import { KeysPage } from './keys/keysPage.tsx';
@@ -17,8 +18,11 @@ import { StrongPage } from './strong/strongPage.tsx';
 import { theme, toggleTheme } from './theme.js';
 import { Button } from './ui/button.tsx';
 import { Icon } from './ui/icon.tsx';
+import { Outcomes } from './ui/outcomes.tsx';
 import { Notice } from './ui/states.tsx';
 import { Toast } from './ui/toast.tsx';
+
+const HEARTBEAT_MS = 1000;
 
 const OVERVIEW = { id: 'overview', title: 'Overview', Page: OverviewPage } as const;
 const KEYS = { id: 'keys', title: 'Keys', Page: KeysPage } as const;
@@ -32,6 +36,17 @@ const PAGES = [
   { id: 'settings', title: 'Settings', Page: SettingsPage },
   { id: 'api', title: 'API', Page: ReferencePage },
 ] as const;
+
+function Connection() {
+  useResource(sendHeartbeat, HEARTBEAT_MS);
+  if (useStore(isConnected)) return null;
+  return (
+    <Notice tone="bad">
+      <strong>Disconnected.</strong> This node does not respond, so the page is out of date. The
+      console keeps trying, and every other node serves it too.
+    </Notice>
+  );
+}
 
 function Account({ user }: { user: WhoAmI }) {
   const otherTheme = useStore(theme) === 'dark' ? 'light' : 'dark';
@@ -56,7 +71,6 @@ function Account({ user }: { user: WhoAmI }) {
 
 export function Shell({ user }: { user: WhoAmI }) {
   const { page } = useStore(route);
-  const isOnline = useStore(isConnected);
   const home = useDenial()('GET', STATUS_PATH) === undefined ? OVERVIEW : KEYS;
   const current = PAGES.find(({ id }) => id === page) ?? home;
   const main = useRef<HTMLElement>(null);
@@ -87,12 +101,8 @@ export function Shell({ user }: { user: WhoAmI }) {
         <Account user={user} />
       </header>
       <main ref={main} className="stack" tabIndex={-1}>
-        {!isOnline && (
-          <Notice tone="bad">
-            <strong>Disconnected.</strong> This node does not respond, so the page is out of date.
-            The console keeps trying, and every other node serves it too.
-          </Notice>
-        )}
+        <Connection />
+        <Outcomes />
         <current.Page />
       </main>
       <Toast />

@@ -66,6 +66,11 @@ export class Prompt {
     return this.#database;
   }
 
+  /** Like SELECT, without asking the node. An open transaction keeps its database. */
+  select(database: number): void {
+    if (!this.isInTransaction) this.#database = database;
+  }
+
   get isInTransaction(): boolean {
     return this.#transaction !== undefined;
   }

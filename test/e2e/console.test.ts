@@ -164,8 +164,8 @@ it('edits a key, keeps its TTL, and does not overwrite a concurrent write', asyn
   await expect.poll(() => client.get('user:7'), WAIT).toEqual({ name: 'Grace' });
   await tab.see(/^in [12]h/);
 
-  await client.set('user:7', 'concurrent');
   await tab.button('Edit').click();
+  await client.set('user:7', 'concurrent');
   await tab.submit({ Value: '1' });
   await tab.see('The key has changed');
   await tab.expectFailedRequest(412);
@@ -516,6 +516,7 @@ it('lists, edits and deletes strong keys', async () => {
   await tab.act('Delete');
   await tab.button('config:<b>').waitFor({ state: 'detached' });
   await tab.button('config:flags').click();
+  await tab.page.reload();
   await tab.see('"checkout": true');
   await tab.inspect('strong');
   await tab.act('Edit', { Value: '{"checkout":false}' });

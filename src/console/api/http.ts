@@ -2,15 +2,17 @@
  * Requests to the node that served the page. The credential travels in a header that only this
  * page can set, never in a cookie, so other sites cannot act with it.
  */
+import { systemTimers } from '../../base/timers.js';
 import { readProblem } from '../../protocol/http/problem.js';
 import { Store } from '../store.js';
 
 const STORAGE_KEY = 'orlop-authorization';
 const TIMEOUT_MS = 20_000;
+const HEARTBEAT_PATIENCE_MS = 2000;
 
 /** The `Authorization` header: null before login, and empty if none is needed. */
 export const authorization = new Store(sessionStorage.getItem(STORAGE_KEY));
-/** False from a request that got no response until one that did. */
+/** False from a request that got no response, or a late heartbeat, until one that did. */
 export const isConnected = new Store(true);
 /** Whether the node has rejected the credential that the user logged in with. */
 export const isSessionExpired = new Store(false);
@@ -25,9 +27,12 @@ export function setAuthorization(header: string | null): void {
 export class ApiError extends Error {
   /** The HTTP status, or 0 without a response. */
   readonly status: number;
+  /** The API's name of the error, if the node has sent one. */
+  readonly code: string | undefined;
 
-  constructor(status: number, message: string) {
+  constructor(status: number, message: string, code?: string) {
     super(message);
+    this.code = code;
     this.status = status;
   }
 }
@@ -59,6 +64,16 @@ async function send(path: string, options: RequestOptions): Promise<Response> {
   }
 }
 
+/** A frozen node keeps its connections, and other requests may be slow for good reasons. */
+export async function sendHeartbeat(signal: AbortSignal): Promise<void> {
+  const timer = systemTimers.after(HEARTBEAT_PATIENCE_MS, () => isConnected.set(false));
+  try {
+    await (await send('/console/login.json', { signal })).text();
+  } finally {
+    timer.cancel();
+  }
+}
+
 /** Throws `ApiError` unless the status is 2xx. A 401 also logs the user out. */
 export async function request(path: string, options: RequestOptions = {}): Promise<Response> {
   const response = await send(path, options);
@@ -68,7 +83,11 @@ export async function request(path: string, options: RequestOptions = {}): Promi
     isSessionExpired.set(true);
   }
   const problem = readProblem(await response.json().catch(() => ({})));
-  throw new ApiError(response.status, problem?.detail ?? `HTTP status ${response.status}`);
+  throw new ApiError(
+    response.status,
+    problem?.detail ?? `HTTP status ${response.status}`,
+    problem?.code,
+  );
 }
 
 export async function requestJson<T>(path: string, options: RequestOptions = {}): Promise<T> {

@@ -1,5 +1,5 @@
 /** The administrative actions, each with its confirmation. */
-import { useContext } from 'react';
+import { useContext, useState } from 'react';
 import { systemClock } from '../../base/clock.js';
 import { DATABASES } from '../../base/databases.js';
 import { systemTimers } from '../../base/timers.js';
@@ -11,6 +11,7 @@ import { UserContext } from '../api/permissions.js';
 import { formatBytes, formatCount, plural } from '../format.js';
 import { Action } from '../ui/action.tsx';
 import { Field, textOf } from '../ui/form.tsx';
+import type { Outcome } from '../ui/outcomes.tsx';
 import { Notice } from '../ui/states.tsx';
 
 const REBALANCE_PATH = '/cache/cluster/rebalance';
@@ -25,20 +26,25 @@ const NO_RESPONSE_STATUSES = [0, 408, 502, 504];
 /** Time for the browser to start a download, after which the data may be released. */
 const DOWNLOAD_START_MS = 60_000;
 
-interface Outcome {
-  /** Present if the change is still in progress. */
+interface ChangeResponse {
+  /** Absent while the change is in progress. */
+  readonly topology_version?: number;
   readonly message?: string;
   readonly changes?: number;
 }
 
-async function describe(outcome: Promise<Outcome>, done: string): Promise<string> {
-  const { message, changes } = await outcome;
-  if (message !== undefined) return `In progress: ${message}.`;
-  return changes === 0 ? 'Nothing to change.' : done;
+/** What the node has to say about a change stays on the screen. */
+async function describe(
+  response: Promise<ChangeResponse>,
+  done: string,
+): Promise<string | Outcome> {
+  const { topology_version: version, message, changes } = await response;
+  if (message === undefined) return changes === 0 ? 'Nothing to change.' : done;
+  return { text: `${version === undefined ? 'Not done yet' : 'Done'}: ${message}.` };
 }
 
 export function AddNode() {
-  const add = (form: FormData): Promise<string> =>
+  const add = (form: FormData) =>
     describe(postJson(NODES_PATH, { address: textOf(form, 'address').trim() }), 'Node added.');
   return (
     <Action
@@ -82,8 +88,30 @@ export function Rebalance() {
   );
 }
 
+function CopiesFields({ factor }: { factor: number }) {
+  const [copies, setCopies] = useState(factor);
+  return (
+    <>
+      <Field
+        label="Copies of each key"
+        name="copies"
+        type="number"
+        min={1}
+        max={7}
+        defaultValue={factor}
+        onChange={({ target }) => setCopies(target.valueAsNumber)}
+        hint="With 1, the keys of a failed node are lost. With 2, a quorum needs both owners."
+        required
+      />
+      {copies < factor && (
+        <Loss warning={`each key keeps only ${copies} of its ${factor} copies`} />
+      )}
+    </>
+  );
+}
+
 export function SetCopies({ factor }: { factor: number }) {
-  const set = (form: FormData): Promise<string> =>
+  const set = (form: FormData) =>
     describe(postJson(REPLICAS_PATH, { replicas: Number(form.get('copies')) }), 'Copies set.');
   return (
     <Action
@@ -93,22 +121,13 @@ export function SetCopies({ factor }: { factor: number }) {
       run={set}
     >
       <p>Data migrates to match, while requests go on. More copies leave room for fewer keys.</p>
-      <Field
-        label="Copies of each key"
-        name="copies"
-        type="number"
-        min={1}
-        max={7}
-        defaultValue={factor}
-        hint="With 1, the keys of a failed node are lost. With 2, a quorum needs both owners."
-        required
-      />
+      <CopiesFields factor={factor} />
     </Action>
   );
 }
 
 export function Unshard() {
-  const unshard = (form: FormData): Promise<string> => {
+  const unshard = (form: FormData) => {
     const databases = [Number(form.get('database'))];
     return describe(postJson(UNSHARD_PATH, { databases }), `Database ${databases} is unsharded.`);
   };
@@ -136,10 +155,10 @@ export function Unshard() {
 }
 
 export function RaiseVersion({ version }: { version: number }) {
-  const raise = async (): Promise<string> => {
-    const outcome = await postJson<Outcome>(RAISE_VERSION_PATH, { version });
-    const isDone = 'cluster_version' in outcome;
-    return isDone ? `The cluster version is ${version}.` : `In progress: ${outcome.message}.`;
+  const raise = async () => {
+    const response = postJson<ChangeResponse>(RAISE_VERSION_PATH, { version });
+    const done = `The cluster version is ${version}.`;
+    return 'cluster_version' in (await response) ? done : describe(response, done);
   };
   return (
     <Action
@@ -230,8 +249,45 @@ export function Restore() {
   );
 }
 
-function SetWeight({ node: { id, weight } }: { node: StatusNode }) {
-  const setWeight = (form: FormData): Promise<string> =>
+/** A loss of copies, without whose acceptance the form cannot be submitted. */
+function Loss({ warning }: { warning: string | undefined }) {
+  if (warning === undefined) return null;
+  return (
+    // A different warning must be accepted again.
+    <div key={warning} className="stack">
+      <Notice tone="warn">Warning: {warning}.</Notice>
+      <label className="row">
+        <input type="checkbox" name="force" required /> Accept this loss
+      </label>
+    </div>
+  );
+}
+
+function WeightFields({ node: { weight, removal_warning: warning } }: { node: StatusNode }) {
+  const [isZero, setZero] = useState(false);
+  return (
+    <>
+      <Field
+        label="Weight"
+        name="weight"
+        type="number"
+        min={0}
+        max={1000}
+        defaultValue={weight ?? 1}
+        onChange={({ target }) => setZero(target.valueAsNumber === 0)}
+        hint="With 0, the node becomes a standby and holds no data."
+        required
+      />
+      {isZero && weight !== 0 && (
+        <Loss warning={warning && `weight 0 acts like a removal, and ${warning}`} />
+      )}
+    </>
+  );
+}
+
+function SetWeight({ node }: { node: StatusNode }) {
+  const { id } = node;
+  const setWeight = (form: FormData) =>
     describe(postJson(NODES_PATH, { id, weight: Number(form.get('weight')) }), 'Weight set.');
   return (
     <Action
@@ -243,16 +299,7 @@ function SetWeight({ node: { id, weight } }: { node: StatusNode }) {
       run={setWeight}
     >
       <p>A node's share of the data is proportional to its weight. Data migrates to match.</p>
-      <Field
-        label="Weight"
-        name="weight"
-        type="number"
-        min={0}
-        max={1000}
-        defaultValue={weight ?? 1}
-        hint="With 0, the node becomes a standby and holds no data."
-        required
-      />
+      <WeightFields node={node} />
     </Action>
   );
 }
@@ -264,7 +311,7 @@ export function NodeActions({ node }: { node: StatusNode }) {
   const isUp = status === 'alive' || status === 'suspect';
   const verb = isUp ? 'Decommission' : 'Forget';
   // The node refuses a loss that the user has not seen and accepted.
-  const remove = (form: FormData): Promise<string> => {
+  const remove = (form: FormData) => {
     const url = form.has('force') ? `${path}?force` : path;
     return describe(requestJson(url, { method: 'DELETE' }), `${id} is being removed.`);
   };
@@ -283,19 +330,12 @@ export function NodeActions({ node }: { node: StatusNode }) {
       >
         <p>
           {isUp
-            ? 'The node hands its data over to the others, leaves the cluster and exits.'
+            ? 'The node hands its data over to the others, leaves the cluster and exits. After a ' +
+              'restart it stays out, until you add it.'
             : 'The node is removed from the cluster, and the others copy its partitions from the ' +
               'remaining replicas.'}
         </p>
-        {warning !== undefined && (
-          // A different warning must be accepted again.
-          <div key={warning} className="stack">
-            <Notice tone="warn">Warning: {warning}.</Notice>
-            <label className="row">
-              <input type="checkbox" name="force" required /> Accept this loss
-            </label>
-          </div>
-        )}
+        <Loss warning={warning} />
       </Action>
     </div>
   );

@@ -14,7 +14,7 @@ import {
   formatPercent,
   formatRate,
 } from '../format.js';
-import { Health } from '../ui/health.tsx';
+import { Health, isUp } from '../ui/health.tsx';
 import { Badge, Card, Page, Swatch, type Tone } from '../ui/layout.tsx';
 import { Loaded, Permitted } from '../ui/states.tsx';
 import { type Column, Table } from '../ui/table.tsx';
@@ -52,6 +52,11 @@ function memoryCell({ memory_usage: usedBytes, memory_limit: limitBytes }: Statu
   return twoLines(formatPercent((100 * usedBytes) / limitBytes), detail);
 }
 
+function stateCell(node: StatusNode) {
+  if (node.status === 'alive' && !isUp(node)) return <Badge tone="warn">not responding</Badge>;
+  return <Badge tone={TONES[node.status]}>{node.status}</Badge>;
+}
+
 const NODE_COLUMNS: readonly Column<NodeRow>[] = [
   {
     title: 'Node',
@@ -67,10 +72,10 @@ const NODE_COLUMNS: readonly Column<NodeRow>[] = [
       </div>
     ),
   },
-  { title: 'State', cell: ({ status }) => <Badge tone={TONES[status]}>{status}</Badge> },
+  { title: 'State', cell: stateCell },
   {
     title: 'Role',
-    cell: ({ role, weight }) => twoLines(role === 'none' ? 'removed' : role, `weight ${weight}`),
+    cell: ({ role, weight }) => twoLines(role === 'none' ? 'no member' : role, `weight ${weight}`),
   },
   {
     title: 'Load',

@@ -2,6 +2,7 @@
 import { useState } from 'react';
 import type { ByNode, Diagnostics } from '../../protocol/http/diagnostics.js';
 import { useJson } from '../api/resource.js';
+import { useParameter } from '../route.js';
 import { Button } from '../ui/button.tsx';
 import { Filter, NodeSelect } from '../ui/form.tsx';
 import { Card } from '../ui/layout.tsx';
@@ -33,7 +34,7 @@ export function Report<Name extends keyof Diagnostics, Row>(spec: ReportSpec<Nam
   const [isPaused, setPaused] = useState(false);
   const intervalMs = spec.isLive && !isPaused ? POLL_MS : undefined;
   const report = useJson<ByNode<Diagnostics[Name]>>(`/v1/diagnostics/${spec.name}`, intervalMs);
-  const [node, setNode] = useState('');
+  const [node, setNode] = useParameter('node');
   const [filter, setFilter] = useState('');
   const all = report.data?.nodes ?? [];
   const nodes = all.filter((one) => node === '' || one.node === node);

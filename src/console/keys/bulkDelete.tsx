@@ -10,6 +10,7 @@ import { formatBytes, formatCount, plural, printable } from '../format.js';
 import { Action } from '../ui/action.tsx';
 import { Button } from '../ui/button.tsx';
 import { textOf } from '../ui/form.tsx';
+import type { Outcome } from '../ui/outcomes.tsx';
 import { Notice } from '../ui/states.tsx';
 import { deleteKeys, identityOf } from './keyApi.js';
 import { byName } from './keyRow.tsx';
@@ -69,12 +70,13 @@ async function deleteAll(
   search: Search,
   signal: AbortSignal,
   onProgress: (totals: Totals) => void,
-): Promise<string> {
+): Promise<string | Outcome> {
   let totals: Totals = { deleted: 0, failed: 0, progress: 0 };
   try {
     for (let cursor: string | null = ''; cursor !== null; ) {
       const page = await listKeys(search, BATCH_KEYS, cursor);
-      if (signal.aborted) return `Stopped: ${summaryOf(totals)}.`;
+      if (signal.aborted)
+        return { text: `Stopped: ${summaryOf(totals)}.`, details: ['More keys may match.'] };
       const batch = page.keys.length > 0 ? await deleteKeys(search.database, page.keys) : undefined;
       totals = {
         deleted: totals.deleted + (batch?.deleted ?? 0),
@@ -121,7 +123,7 @@ interface BulkDeleteProps {
 export function BulkDelete({ search, isSearched, onDone }: BulkDeleteProps) {
   const [run, setRun] = useState<Run>();
   const { database, pattern, type, prefix } = search;
-  const start = async (form: FormData): Promise<string> => {
+  const start = async (form: FormData): Promise<string | Outcome> => {
     if (textOf(form, 'found') === '0') throw new Error('No matching key has been found.');
     const controller = new AbortController();
     const show = (totals: Totals): void => setRun({ totals, controller });

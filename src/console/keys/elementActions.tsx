@@ -5,64 +5,35 @@ import { type CollectionType, hasValues, type JsonBytes } from '../../protocol/c
 import type { JsonElement } from '../../protocol/http/diagnostics.js';
 import { formatBytes, printable } from '../format.js';
 import { Action } from '../ui/action.tsx';
-import { Choice, Field, TextArea, textOf } from '../ui/form.tsx';
+import { Choice, Field, textOf } from '../ui/form.tsx';
 import { Badge } from '../ui/layout.tsx';
-import { fromJsonBytes, parseHex, readableText, toHex, toJsonBytes } from './encoding.js';
-import { editCollection, type Item, ifUnchanged, MAX_VALUE_BYTES } from './keyApi.js';
+import { BytesField, draftIn } from './bytesField.tsx';
+import { bytesOf, fromJsonBytes, readableText, toHex, toJsonBytes } from './encoding.js';
+import { editCollection, type Item, MAX_VALUE_BYTES } from './keyApi.js';
 
 const PATH = '/v1/collections/';
-const NOTATIONS = ['Text', 'Hex'] as const;
 const ENDS = ['At the end', 'At the start'] as const;
 
-/** Text, or hex for bytes that a text area would not keep as they are. */
-function draftOf(initial: JsonBytes) {
-  const bytes = fromJsonBytes(initial);
-  const text = readableText(bytes);
-  if (text !== undefined && !text.includes('\r')) return { notation: 'Text', text } as const;
-  return { notation: 'Hex', text: toHex(bytes) } as const;
-}
-
-interface BytesFieldProps {
-  readonly label: string;
-  readonly name: string;
-  readonly rows: number;
-  readonly initial: JsonBytes | undefined;
-}
-
-function BytesField({ label, name, rows, initial = '' }: BytesFieldProps) {
-  const [draft] = useState(() => draftOf(initial));
-  const [notation, setNotation] = useState<(typeof NOTATIONS)[number]>(draft.notation);
-  return (
-    <TextArea
-      label={label}
-      name={name}
-      rows={rows}
-      defaultValue={draft.text}
-      className="bytes-field"
-    >
-      <Choice label={`${label} as`} options={NOTATIONS} value={notation} onChange={setNotation} />
-      <input type="hidden" name={`${name}-notation`} value={notation} />
-    </TextArea>
-  );
-}
-
-function bytesIn(form: FormData, name: string): JsonBytes {
-  const text = textOf(form, name);
-  return textOf(form, `${name}-notation`) === 'Hex' ? toJsonBytes(parseHex(text)) : text;
-}
+const bytesIn = (form: FormData, name: string): JsonBytes =>
+  toJsonBytes(bytesOf(draftIn(form, name)));
 
 export function ElementFields({ type, element }: { type: CollectionType; element?: JsonElement }) {
   const isMember = type === 'set' || type === 'zset';
   return (
     <>
       {hasValues(type) && (
-        <BytesField label="Field" name="field" rows={1} initial={element?.field} />
+        <BytesField
+          label="Field"
+          name="field"
+          rows={1}
+          initial={fromJsonBytes(element?.field ?? '')}
+        />
       )}
       <BytesField
         label={isMember ? 'Member' : 'Value'}
         name="value"
         rows={isMember ? 2 : 4}
-        initial={element?.value}
+        initial={fromJsonBytes(element?.value ?? '')}
       />
       {type === 'zset' && (
         <Field label="Score" name="score" required defaultValue={element?.score ?? '0'} />
@@ -90,21 +61,22 @@ export interface CollectionProps {
 export function AddElement({ type, item, onChanged }: CollectionProps) {
   const [end, setEnd] = useState<(typeof ENDS)[number]>('At the end');
   const add = async (form: FormData): Promise<string> => {
-    const index = type === 'list' && end === 'At the start' ? 'head' : undefined;
-    onChanged(await editCollection(item, { type, put: { ...elementOf(type, form), index } }));
+    const index = type === 'list' && end === 'At the start' ? ('head' as const) : undefined;
+    const put = { ...elementOf(type, form), index };
+    // Only in these does a new element replace another.
+    const expect = type === 'hash' || type === 'zset' ? null : undefined;
+    onChanged(await editCollection(item, { type, put, expect }));
     return 'Element saved.';
   };
   return (
     <Action icon="add" button="Add" title="Add an element" needs={['POST', PATH]} run={add}>
       {type === 'list' && <Choice label="Position" options={ENDS} value={end} onChange={setEnd} />}
       <ElementFields type={type} />
-      {type === 'hash' && <p>A field that exists already gets the new value.</p>}
     </Action>
   );
 }
 
-/** An element with its position, and the version of the collection that it was read from. */
-export type ElementRow = JsonElement & { readonly index: number; readonly version: string };
+export type ElementRow = JsonElement & { readonly index: number };
 
 const nameOf = ({ field, value }: JsonElement): JsonBytes => field ?? value;
 
@@ -119,6 +91,7 @@ export function ElementActions(
   props: CollectionProps & { row: ElementRow; onRemoved: CollectionProps['onChanged'] },
 ) {
   const { type, item, row } = props;
+  const expect = { value: row.value, score: row.score };
   const save = async (form: FormData): Promise<string> => {
     const put = elementOf(type, form);
     const isRenamed = JSON.stringify(nameOf(put)) !== JSON.stringify(nameOf(row));
@@ -127,14 +100,14 @@ export function ElementActions(
         ? { put: { ...put, index: row.index } }
         : { put, remove: isRenamed ? nameOf(row) : undefined };
     // Without the condition, it would undo a concurrent change, or create an expired key again.
-    props.onChanged(await editCollection(item, { type, ...edit }, ifUnchanged(row)));
+    props.onChanged(await editCollection(item, { type, ...edit, expect }));
     return 'Element saved.';
   };
   const remove = async (): Promise<string> => {
     // After any other change of a list, an index may name another element.
     const removal =
       type === 'list'
-        ? editCollection(item, { type, remove: row.index }, ifUnchanged(row))
+        ? editCollection(item, { type, remove: row.index, expect })
         : editCollection(item, { type, remove: nameOf(row) });
     props.onRemoved(await removal);
     return 'Element removed.';
@@ -150,6 +123,7 @@ export function ElementActions(
           needs={['POST', PATH]}
           disabledReason={sizeProblem(row)}
           run={save}
+          isSnapshot
         >
           <ElementFields type={type} element={row} />
         </Action>
@@ -162,6 +136,7 @@ export function ElementActions(
         confirm="Remove"
         needs={['POST', PATH]}
         run={remove}
+        isSnapshot
       >
         <Bytes bytes={nameOf(row)} />
         <p>

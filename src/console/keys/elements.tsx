@@ -1,8 +1,10 @@
 /** The elements of a collection, a page at a time. */
-import { useCallback, useState } from 'react';
+import { useCallback, useMemo } from 'react';
 import type { CollectionType } from '../../protocol/collections.js';
 import { useLastData, useResource } from '../api/resource.js';
 import { formatCount, formatDateTime } from '../format.js';
+import { route, setParameters } from '../route.js';
+import { useStore } from '../store.js';
 import { SearchForm } from '../ui/form.tsx';
 import { Loaded, Placeholder } from '../ui/states.tsx';
 import { type Column, OffsetPager, Pager, Table } from '../ui/table.tsx';
@@ -13,7 +15,14 @@ import {
   ElementActions,
   type ElementRow,
 } from './elementActions.tsx';
-import { type ElementPage, PAGE_ELEMENTS, type Position, readElements } from './keyApi.js';
+import {
+  type ElementPage,
+  PAGE_ELEMENTS,
+  type Position,
+  readElements,
+  type StreamPosition,
+} from './keyApi.js';
+import { NO_POSITION } from './selection.js';
 
 const valueColumn = (title: string): Column<ElementRow> => ({
   title,
@@ -78,10 +87,10 @@ interface ElementsProps extends CollectionProps {
 }
 
 function Rows({ page, onEmptied, ...collection }: ElementsProps & { page: ElementPage }) {
-  const { position, version, length, elements } = page;
+  const { position, length, elements } = page;
   if (elements.length === 0) return <Placeholder title="No such element" />;
   const offset = 'offset' in position ? position.offset : 0;
-  const rows = elements.map((element, at) => ({ ...element, index: offset + at, version }));
+  const rows = elements.map((element, at) => ({ ...element, index: offset + at }));
   const onRemoved = length === 1 && page.type !== 'stream' ? onEmptied : collection.onChanged;
   const actions: Column<ElementRow> = {
     title: 'Actions',
@@ -113,17 +122,44 @@ function ElementPager({ page, onMove }: { page: ElementPage; onMove: (at: Positi
   );
 }
 
+/** The `before` of a page of a stream, and of all newer pages. */
+const trailOf = ({ before, newer }: StreamPosition): string =>
+  newer === undefined ? before : `${trailOf(newer)} ${before}`;
+
+function setPosition(position: Position): void {
+  const parameters =
+    'before' in position
+      ? { before: trailOf(position) }
+      : 'offset' in position
+        ? { offset: `${position.offset}` }
+        : position;
+  setParameters({ ...NO_POSITION, ...parameters });
+}
+
+function usePosition(type: CollectionType): Position {
+  const { parameters } = useStore(route);
+  const member = parameters.get('member');
+  const offset = Number(parameters.get('offset'));
+  const trail = parameters.get('before') ?? 'end';
+  return useMemo(() => {
+    if (member !== null && type !== 'list') return { member };
+    if (type !== 'stream') return { offset };
+    const pages = trail.split(' ').map((before): StreamPosition => ({ before }));
+    return pages.reduce((newer, { before }) => ({ before, newer }));
+  }, [type, member, offset, trail]);
+}
+
 export function Elements(props: ElementsProps) {
   const { type, item, onChanged } = props;
-  const start = type === 'stream' ? { before: 'end' } : { offset: 0 };
-  const [position, setPosition] = useState<Position>(start);
+  const position = usePosition(type);
+  const member = 'member' in position ? position.member : '';
   const resource = useLastData(
     useResource(
       useCallback((signal: AbortSignal) => readElements(item, position, signal), [item, position]),
     ),
   );
   const find = (text: string): void => {
-    if (text === '') setPosition(start);
+    if (text === '') setParameters(NO_POSITION);
     else setPosition(type === 'list' ? { offset: Number(text) } : { member: text });
   };
   return (
@@ -131,6 +167,7 @@ export function Elements(props: ElementsProps) {
       <div className="row">
         <SearchForm
           verb="Find"
+          searched={member}
           aria-label={FIND_LABELS[type]}
           placeholder={FIND_LABELS[type]}
           pattern={FIND_PATTERNS[type]}

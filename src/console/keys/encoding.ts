@@ -1,4 +1,5 @@
 /** Converts keys and values between bytes and what the page shows. */
+import { messageOf } from '../../base/errors.js';
 import { tryParseJson } from '../../base/json.js';
 import type { JsonBytes } from '../../protocol/collections.js';
 import type { JsonKey } from '../../protocol/http/diagnostics.js';
@@ -66,6 +67,46 @@ export function parseHex(text: string): Uint8Array<ArrayBuffer> {
   if (digits.length % 2 === 1 || /[^0-9a-f]/i.test(digits))
     throw new Error('Expected pairs of hex digits, such as 00 ff.');
   return Uint8Array.from(digits.match(/../g) ?? [], (pair) => Number.parseInt(pair, 16));
+}
+
+export const FORMATS = ['Text', 'JSON', 'Hex'] as const;
+export type Format = (typeof FORMATS)[number];
+
+/** Bytes as they are written in an editor. */
+export interface Draft {
+  readonly format: Format;
+  readonly text: string;
+}
+
+/** In `format`, or in hex if a text area would not keep the bytes as they are. */
+export function draftOf(bytes: Uint8Array, format: Format = 'Text'): Draft {
+  const text = format === 'Hex' ? undefined : readableText(bytes);
+  if (text === undefined || text.includes('\r')) return { format: 'Hex', text: toHex(bytes) };
+  return { format, text };
+}
+
+const unvalidatedBytesOf = ({ format, text }: Draft): Uint8Array<ArrayBuffer> =>
+  format === 'Hex' ? parseHex(text) : new TextEncoder().encode(text);
+
+/** Throws unless the text is valid in its format. */
+export function bytesOf(draft: Draft): Uint8Array<ArrayBuffer> {
+  if (draft.format === 'JSON') requireJson(draft.text);
+  return unvalidatedBytesOf(draft);
+}
+
+export function requireJson(text: string): void {
+  try {
+    JSON.parse(text);
+  } catch (error) {
+    throw new Error(`This is not valid JSON: ${messageOf(error)}`);
+  }
+}
+
+/** The same bytes in another format. Throws if that cannot show them. */
+export function convertDraft(draft: Draft, format: Format): Draft {
+  const converted = draftOf(unvalidatedBytesOf(draft), format);
+  if (converted.format === format) return converted;
+  throw new Error('Only hex keeps these bytes: they are not UTF-8, or have control characters.');
 }
 
 export function hexDump(bytes: Uint8Array): string {

@@ -7,20 +7,18 @@ import { formatBytes, printable } from '../format.js';
 import { route } from '../route.js';
 import { useStore } from '../store.js';
 import { Action } from '../ui/action.tsx';
-import { Choice, Field, TextArea, textOf } from '../ui/form.tsx';
+import { Choice, Field, textOf } from '../ui/form.tsx';
 import { Notice } from '../ui/states.tsx';
+import { BytesField, draftIn } from './bytesField.tsx';
 import { ElementFields, elementOf } from './elementActions.tsx';
-import { decodeText, toHex } from './encoding.js';
+import { FORMATS, type Format } from './encoding.js';
 import {
   type Address,
   collectionTypeOf,
   createItem,
-  type Draft,
   deleteItem,
   editCollection,
   expireItem,
-  FORMATS,
-  type Format,
   IF_ABSENT,
   type Item,
   MAX_VALUE_BYTES,
@@ -28,33 +26,38 @@ import {
 } from './keyApi.js';
 
 const KEY_PATH = '/v1/keys/';
+const VALUE_FIELD = { label: 'Value', name: 'value', rows: 7, formats: FORMATS };
 
-function ValueFields({ draft, isFixed = false }: { draft: Draft; isFixed?: boolean }) {
-  const [format, setFormat] = useState(draft.format);
-  return (
-    <>
-      {!isFixed && (
-        <Choice label="Store as" options={FORMATS} value={format} onChange={setFormat} />
-      )}
-      <input type="hidden" name="format" value={format} />
-      <TextArea label="Value" name="value" rows={7} defaultValue={draft.text} />
-    </>
-  );
-}
-
-function draftOf(form: FormData): Draft {
-  return { format: textOf(form, 'format') as Format, text: textOf(form, 'value') };
-}
+const TTL_FIELD = {
+  label: 'Time to live',
+  name: 'ttl',
+  // The API reads a bare number as milliseconds, which few users would expect.
+  pattern: '[0-9.]+(ms|s|m|h|d)',
+};
+const TTL_HINT = 'With a unit, such as 30s, 10m, 2h or 7d.';
 
 export function TtlField() {
+  return <Field {...TTL_FIELD} hint={`${TTL_HINT} If empty, the key does not expire.`} />;
+}
+
+function ExpiryFields({ ttlMs }: { ttlMs: number | null }) {
+  const [isRemoved, setRemoved] = useState(false);
   return (
-    <Field
-      label="Time to live"
-      name="ttl"
-      // The API reads a bare number as milliseconds, which few users would expect.
-      pattern="[0-9.]+(ms|s|m|h|d)"
-      hint="With a unit, such as 30s, 10m, 2h or 7d. If empty, the key does not expire."
-    />
+    <>
+      <Field
+        {...TTL_FIELD}
+        hint={TTL_HINT}
+        defaultValue={ttlMs === null ? '' : `${Math.ceil(ttlMs / 1000)}s`}
+        disabled={isRemoved}
+        required
+      />
+      {ttlMs !== null && (
+        <label className="row">
+          <input type="checkbox" name="never" onChange={(it) => setRemoved(it.target.checked)} />
+          Remove the expiry
+        </label>
+      )}
+    </>
   );
 }
 
@@ -67,7 +70,10 @@ function NewValueFields() {
       <Choice label="Type" options={NEW_TYPES} value={type} onChange={setType} />
       <input type="hidden" name="type" value={type} />
       {type === 'string' ? (
-        <ValueFields draft={{ format: 'Text', text: '' }} />
+        <>
+          <BytesField {...VALUE_FIELD} />
+          <p>It is stored as text, as JSON, or from hex as bytes.</p>
+        </>
       ) : (
         <ElementFields key={type} type={type} />
       )}
@@ -78,7 +84,7 @@ function NewValueFields() {
 function createFrom(at: Address, form: FormData): Promise<string> {
   const ttl = textOf(form, 'ttl');
   const type = COLLECTION_TYPES.find((candidate) => candidate === textOf(form, 'type'));
-  if (type === undefined) return createItem(at, draftOf(form), ttl);
+  if (type === undefined) return createItem(at, draftIn(form, 'value'), ttl);
   const ttlMs = ttl === '' ? undefined : parseDuration(ttl);
   return editCollection(at, { type, put: elementOf(type, form), ttl_ms: ttlMs }, IF_ABSENT);
 }
@@ -122,26 +128,17 @@ interface ItemActionProps {
   readonly onDeleted: () => void;
 }
 
-function EditFields({ item: { format, value, type, fixedContentType } }: { item: Item }) {
-  const text =
-    format === 'Hex' ? toHex(value) : new TextDecoder('utf-8', { ignoreBOM: true }).decode(value);
+export function EditFields(props: { value: Uint8Array; format: Format; isMessagePack: boolean }) {
   return (
     <>
-      <ValueFields draft={{ format, text }} isFixed={fixedContentType !== undefined} />
-      {fixedContentType !== undefined && (
-        <p>Edited in hex. The encoding and the type name stay; the bytes are not validated.</p>
-      )}
-      {type === 'msgpack' && (
+      <BytesField {...VALUE_FIELD} initial={props.value} initialFormat={props.format} />
+      {props.isMessagePack ? (
         <Notice tone="warn">
           Saving changes the encoding from MessagePack to JSON: dates, maps, bytes and big integers
           lose their types, and NaN and Infinity become null.
         </Notice>
-      )}
-      {format === 'Text' && decodeText(value) === undefined && (
-        <Notice tone="warn">Bytes that are not UTF-8 will be replaced.</Notice>
-      )}
-      {format === 'Text' && text.includes('\r') && (
-        <Notice tone="warn">Carriage returns will be saved as plain line feeds.</Notice>
+      ) : (
+        <p>The key keeps its encoding and its expiry.</p>
       )}
     </>
   );
@@ -149,6 +146,10 @@ function EditFields({ item: { format, value, type, fixedContentType } }: { item:
 
 export function KeyActions({ item, onChanged, onDeleted }: ItemActionProps) {
   const name = printable(item.key, 60);
+  const expire = async (form: FormData): Promise<string> => {
+    onChanged(await expireItem(item, form.has('never') ? 'never' : textOf(form, 'ttl')));
+    return form.has('never') ? 'Expiry removed.' : 'Time to live set.';
+  };
   return (
     <>
       {!collectionTypeOf(item) && (
@@ -158,10 +159,11 @@ export function KeyActions({ item, onChanged, onDeleted }: ItemActionProps) {
           confirm="Save"
           needs={['PUT', KEY_PATH]}
           disabledReason={editProblem(item)}
-          run={(form) => updateItem(item, draftOf(form)).then<void>(onChanged)}
+          run={(form) => updateItem(item, draftIn(form, 'value')).then<void>(onChanged)}
           done="Value saved."
+          isSnapshot
         >
-          <EditFields item={item} />
+          <EditFields {...item} isMessagePack={item.type === 'msgpack'} />
         </Action>
       )}
       <Action
@@ -169,10 +171,9 @@ export function KeyActions({ item, onChanged, onDeleted }: ItemActionProps) {
         title={`Expire ${name}`}
         confirm="Set"
         needs={['PATCH', KEY_PATH]}
-        run={(form) => expireItem(item, textOf(form, 'ttl')).then<void>(onChanged)}
-        done="Time to live set."
+        run={expire}
       >
-        <TtlField />
+        <ExpiryFields ttlMs={item.ttl_ms} />
       </Action>
       <Action
         button="Delete"
@@ -181,6 +182,7 @@ export function KeyActions({ item, onChanged, onDeleted }: ItemActionProps) {
         needs={['DELETE', KEY_PATH]}
         run={() => deleteItem(item).then<void>(onDeleted)}
         done="Key deleted."
+        isSnapshot
       >
         <p>The key is deleted on all of its owners. This cannot be undone.</p>
       </Action>

@@ -14,7 +14,17 @@ import type {
   PendingPage,
 } from '../../protocol/http/diagnostics.js';
 import { ApiError, postOptions, type RequestOptions, request, requestJson } from '../api/http.js';
-import { indentJson, keyUrl, parseHex, readableText } from './encoding.js';
+import {
+  bytesOf,
+  type Draft,
+  decodeText,
+  FORMATS,
+  type Format,
+  indentJson,
+  keyUrl,
+  readableText,
+  requireJson,
+} from './encoding.js';
 
 /** The most that is shown of a value. */
 export const MAX_VALUE_BYTES = 64 * 1024;
@@ -24,16 +34,11 @@ export const PAGE_ELEMENTS = 25;
 /** Looking at a key must change neither the hit ratio nor the order of eviction. */
 const INSPECT = { inspect: 'true' };
 
-export const FORMATS = ['Text', 'JSON', 'Hex'] as const;
-export type Format = (typeof FORMATS)[number];
-
 const CONTENT_TYPES: Readonly<Record<Format, string>> = {
   Text: 'text/plain',
   JSON: 'application/json',
   Hex: 'application/octet-stream',
 };
-
-const HAS_TYPE_NAME = /^application\/(protobuf|vnd\.orlop\.custom);/;
 
 /** A key and its database, which is 0 by default. */
 export interface Address {
@@ -60,8 +65,8 @@ export interface Item extends KeyMeta, Address {
   /** The application has stored gzip data, of which `value` is the content. */
   readonly isGzipped?: boolean;
   readonly format: Format;
-  /** Set for protobuf and custom values: an edit must keep their encoding and type name. */
-  readonly fixedContentType?: string | undefined;
+  /** An edit keeps it, so that clients read the same encoding and type name as before. */
+  readonly contentType?: string | undefined;
   /** The read-your-writes token that the item was read with. */
   readonly session?: string | undefined;
 }
@@ -91,14 +96,13 @@ export type Position = { readonly offset: number } | { readonly member: string }
 export interface StreamPosition {
   readonly before: string;
   /** The page from which the user has come. */
-  readonly newer?: StreamPosition;
+  readonly newer?: StreamPosition | undefined;
 }
 
 export interface ElementPage extends CollectionPage {
   readonly position: Position;
   /** The next page of a stream, if there is one. */
   readonly older?: StreamPosition | undefined;
-  readonly version: string;
 }
 
 export async function readElements(
@@ -112,9 +116,8 @@ export async function readElements(
       ? { before: position.before, limit: PAGE_ELEMENTS + 1 }
       : { ...position, limit: PAGE_ELEMENTS };
   const url = urlOf('collections', item, { ...range, ...INSPECT });
-  const response = await request(url, readOptions(item.session, signal));
-  const stored = (await response.json()) as CollectionPage;
-  const page = { ...stored, position, version: versionOf(response, item) };
+  const stored = await requestJson<CollectionPage>(url, readOptions(item.session, signal));
+  const page = { ...stored, position };
   if (!('before' in position)) return page;
   const elements = stored.elements.slice(-PAGE_ELEMENTS).reverse();
   const older = { before: String(elements.at(-1)?.value), newer: position };
@@ -138,7 +141,10 @@ export function readPending(
 }
 
 /** Redis clients store all values as bytes, so the content decides where the encoding does not. */
-function formatOf(contentType: string, content: Pick<Item, 'value' | 'isTruncated'>): Format {
+export function formatOf(
+  contentType: string,
+  content: Pick<Item, 'value' | 'isTruncated'>,
+): Format {
   const stated = FORMATS.find((format) => contentType.startsWith(CONTENT_TYPES[format]));
   if (stated === undefined || stated === 'JSON') return stated ?? 'Hex';
   const text = readableText(content.value, content.isTruncated);
@@ -178,17 +184,22 @@ async function readContent({ body }: Response) {
   };
 }
 
-/** Null if the key does not exist. `session` is the read-your-writes token of a write. */
+/**
+ * Null if the key does not exist. `session` is the read-your-writes token of a write. The value of
+ * `previous` is not loaded again while it is current.
+ */
 export async function readItem(
   at: Address,
   session: string | undefined,
   signal: AbortSignal,
+  previous?: Item | null,
 ): Promise<Item | null> {
   const options = readOptions(session, signal);
   try {
     const meta = await requestJson<KeyMeta>(urlOf('meta', at), options);
     if (collectionTypeOf(meta) !== undefined) return { ...meta, ...NO_VALUE, ...at, session };
     const isSiblings = meta.type === 'siblings';
+    if (previous?.version === meta.version && !isSiblings) return { ...previous, ...meta };
     const response = await request(urlOf(isSiblings ? 'siblings' : 'keys', at, INSPECT), options);
     const type = response.headers.get('content-type') ?? '';
     const content = await readContent(response);
@@ -197,7 +208,7 @@ export async function readItem(
       ...content,
       ...at,
       format: formatOf(type, content),
-      fixedContentType: HAS_TYPE_NAME.test(type) ? type : undefined,
+      contentType: type,
       version: versionOf(response, meta),
     };
   } catch (error) {
@@ -207,15 +218,19 @@ export async function readItem(
 }
 
 const EXISTS = 'This key exists already.';
-const CHANGED = 'The key has changed since it was loaded. Reload it, and try again.';
+const CHANGED = 'The key has changed meanwhile. Cancel to see it as it is now.';
+const ELEMENT_EXISTS = 'An element with this name exists already.';
+const ELEMENT_CHANGED = 'The element has changed meanwhile. Cancel to see it as it is now.';
 
 /** Explains a condition that has failed. */
 export async function requestWrite(url: string, options: RequestOptions): Promise<Response> {
-  const conflict = options.headers?.['if-none-match'] === undefined ? CHANGED : EXISTS;
+  const { 'if-match': ifMatch, 'if-none-match': ifNoneMatch } = options.headers ?? {};
   try {
     return await request(url, options);
   } catch (error) {
-    throw error instanceof ApiError && error.status === 412 ? new Error(conflict) : error;
+    if (!(error instanceof ApiError && error.status === 412)) throw error;
+    if (ifMatch ?? ifNoneMatch) throw new Error(ifMatch ? CHANGED : EXISTS);
+    throw new Error(error.code === 'EXISTS' ? ELEMENT_EXISTS : ELEMENT_CHANGED);
   }
 }
 
@@ -226,18 +241,20 @@ async function write(url: string, options: RequestOptions): Promise<string> {
   return response.headers.get('orlop-session') ?? '';
 }
 
-export interface Draft {
-  readonly format: Format;
-  readonly text: string;
-}
-
-function putOptions(
-  { format, text }: Draft,
+/** The options of a PUT with the content type `type`. Throws unless the draft is valid for it. */
+export function putOptions(
+  draft: Draft,
   condition: Record<string, string>,
-  type = CONTENT_TYPES[format],
+  type = CONTENT_TYPES[draft.format],
 ): RequestOptions {
-  const headers = { ...condition, 'content-type': type };
-  return { method: 'PUT', headers, body: format === 'Hex' ? parseHex(text) : text };
+  const body = bytesOf(draft);
+  const isJson = type.startsWith(CONTENT_TYPES.JSON);
+  if (isJson || type.startsWith(CONTENT_TYPES.Text)) {
+    const text = decodeText(body);
+    if (text === undefined) throw new Error('The value is stored as text, so it must be UTF-8.');
+    if (isJson) requireJson(text);
+  }
+  return { method: 'PUT', headers: { ...condition, 'content-type': type }, body };
 }
 
 const withTtl = (at: Address, ttl: string): string => urlOf('keys', at, ttl === '' ? {} : { ttl });
@@ -251,19 +268,13 @@ export function createItem(at: Address, draft: Draft, ttl: string): Promise<stri
   return write(withTtl(at, ttl), putOptions(draft, IF_ABSENT));
 }
 
-/** Bytes that are shown as text stay bytes, so that clients read the same type as before. */
-function keptContentType({ type, format }: Item, draft: Draft): string | undefined {
-  if (draft.format !== format) return undefined;
-  return type === 'bytes' ? CONTENT_TYPES.Hex : type === 'text' ? CONTENT_TYPES.Text : undefined;
-}
-
 export function updateItem(item: Item, draft: Draft): Promise<string> {
-  const type = item.fixedContentType ?? keptContentType(item, draft);
-  return write(withTtl(item, 'keep'), putOptions(draft, ifUnchanged(item), type));
+  return write(withTtl(item, 'keep'), putOptions(draft, ifUnchanged(item), item.contentType));
 }
 
+/** `ttl` is a duration, or `never`. */
 export function expireItem(item: Item, ttl: string): Promise<string> {
-  return write(withTtl(item, ttl || 'never'), { method: 'PATCH' });
+  return write(withTtl(item, ttl), { method: 'PATCH' });
 }
 
 export function deleteItem(item: Item): Promise<string> {

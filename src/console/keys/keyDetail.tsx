@@ -1,29 +1,22 @@
 import { type ReactNode, useCallback, useEffect, useMemo, useRef, useState } from 'react';
 import type { JsonKey } from '../../protocol/http/diagnostics.js';
-import { useResource } from '../api/resource.js';
+import type { Loader } from '../api/resource.js';
 import { formatBytes, formatCount, formatDuration } from '../format.js';
-import { route } from '../route.js';
+import { optionOf, route, useParameter } from '../route.js';
 import { useStore } from '../store.js';
 import { Choice } from '../ui/form.tsx';
 import { Facts } from '../ui/layout.tsx';
 import { Notice, Placeholder } from '../ui/states.tsx';
 import { Elements } from './elements.tsx';
-import { hexDump, indentJson } from './encoding.js';
+import { FORMATS, type Format, hexDump, indentJson } from './encoding.js';
 import { KeyActions } from './keyActions.tsx';
-import {
-  collectionTypeOf,
-  FORMATS,
-  type Format,
-  type Item,
-  MAX_VALUE_BYTES,
-  readItem,
-} from './keyApi.js';
+import { collectionTypeOf, type Item, MAX_VALUE_BYTES, readItem } from './keyApi.js';
 import { typeLabelOf } from './keyRow.tsx';
-import { KeyView, StoredValue } from './keyView.tsx';
+import { KeyView, StoredValue, useLiveKey } from './keyView.tsx';
 import { StreamGroups } from './streamGroups.tsx';
 import { EntryTags } from './tags.tsx';
 
-function render({ value, isTruncated }: Item, format: Format): string | undefined {
+function render(value: Uint8Array, isTruncated: boolean, format: Format): string | undefined {
   if (format === 'Hex') return hexDump(value);
   const text = new TextDecoder().decode(value, { stream: isTruncated });
   return format === 'Text' ? text : indentJson(text);
@@ -31,8 +24,10 @@ function render({ value, isTruncated }: Item, format: Format): string | undefine
 
 function Value({ item }: { item: Item }) {
   const isCutJson = item.isTruncated && item.format === 'JSON';
-  const [format, setFormat] = useState(isCutJson ? 'Text' : item.format);
-  const text = useMemo(() => render(item, format), [item, format]);
+  const [chosen, setFormat] = useState<Format>();
+  const format = chosen ?? (isCutJson ? 'Text' : item.format);
+  const { value, isTruncated } = item;
+  const text = useMemo(() => render(value, isTruncated, format), [value, isTruncated, format]);
   return (
     <>
       <Choice label="View as" options={FORMATS} value={format} onChange={setFormat} />
@@ -51,7 +46,8 @@ function Value({ item }: { item: Item }) {
 const STREAM_VIEWS = ['Entries', 'Groups'] as const;
 
 function Stream({ item, entries }: { item: Item; entries: ReactNode }) {
-  const [view, setView] = useState<(typeof STREAM_VIEWS)[number]>('Entries');
+  const [name, setView] = useParameter('show');
+  const view = optionOf(STREAM_VIEWS, name);
   return (
     <>
       <Choice label="Show" options={STREAM_VIEWS} value={view} onChange={setView} />
@@ -88,9 +84,9 @@ export interface KeyDetailProps {
 export function KeyDetail({ name, session, onLoaded, onDeleted }: KeyDetailProps) {
   const { database } = useStore(route);
   const token = useRef(session);
-  const resource = useResource(
-    useCallback(
-      (signal: AbortSignal) => readItem({ key: name, database }, token.current, signal),
+  const resource = useLiveKey(
+    useCallback<Loader<Item | null>>(
+      (signal, previous) => readItem({ key: name, database }, token.current, signal, previous),
       [name, database],
     ),
   );
@@ -104,7 +100,7 @@ export function KeyDetail({ name, session, onLoaded, onDeleted }: KeyDetailProps
   };
   const content = (item: Item) => {
     const type = collectionTypeOf(item);
-    if (type === undefined) return <Value key={item.version} item={item} />;
+    if (type === undefined) return <Value item={item} />;
     const elements = (
       <Elements key={type} type={type} item={item} onChanged={reload} onEmptied={onDeleted} />
     );

@@ -1,10 +1,24 @@
 /** The view of the selected key, in the cache or in the strong keyspace. */
-import { type ReactNode, useEffect, useRef } from 'react';
-import type { Resource } from '../api/resource.js';
+import { type ReactNode, useCallback, useEffect, useRef } from 'react';
+import { type Loader, type Resource, useResource } from '../api/resource.js';
 import { printable } from '../format.js';
 import { Button } from '../ui/button.tsx';
 import { Scrollable } from '../ui/layout.tsx';
 import { Loaded, Placeholder } from '../ui/states.tsx';
+
+const POLL_MS = 1000;
+
+/** Keeps a key current, but not under an open dialog, which would close if the key vanished. */
+export function useLiveKey<T>(read: Loader<T>): Resource<T> {
+  const load = useCallback<Loader<T>>(
+    async (signal, previous) => {
+      const current = await read(signal, previous);
+      return previous !== undefined && document.querySelector('dialog[open]') ? previous : current;
+    },
+    [read],
+  );
+  return useResource(load, POLL_MS);
+}
 
 export function SelectionCard<T>(props: {
   selected: T | undefined;

@@ -1,4 +1,4 @@
-import { type Ref, useCallback, useEffect, useImperativeHandle, useRef, useState } from 'react';
+import { type Ref, useCallback, useImperativeHandle, useRef, useState } from 'react';
 import { DATABASE_NUMBERS } from '../../base/databases.js';
 import type { JsonKey } from '../../protocol/http/diagnostics.js';
 import { printable } from '../format.js';
@@ -14,8 +14,8 @@ import { KeyDetail, type KeyDetailProps } from './keyDetail.tsx';
 import { SelectionContext, type Updates } from './keyRow.tsx';
 import { SelectionCard } from './keyView.tsx';
 import { SearchPanel } from './searchPanel.tsx';
+import { type Selection, useSelection } from './selection.js';
 
-type Selection = JsonKey & { readonly session?: string };
 type KeyEvents = Pick<KeyDetailProps, 'onLoaded' | 'onDeleted'>;
 
 function SelectedKey({ selected, ...events }: KeyEvents & { selected: Selection }) {
@@ -29,20 +29,6 @@ function SelectedKey({ selected, ...events }: KeyEvents & { selected: Selection 
       <code>{printable(base64 === undefined ? key : `base64: ${base64}`)}</code>
     </Placeholder>
   );
-}
-
-/** The selected key, which is kept in the URL so that it can be linked to. */
-function useSelection(): [Selection | undefined, (selection?: Selection) => void] {
-  const current = useStore(route);
-  const [selected, setSelected] = useState<Selection>();
-  useEffect(() => setSelected(current.key === null ? undefined : { key: current.key }), [current]);
-  const select = (selection?: Selection): void => {
-    setSelected(selection);
-    const isLinkable = selection !== undefined && addressProblem(selection) === undefined;
-    const link = keyLink(isLinkable ? selection.key : undefined, current.database);
-    history.replaceState(null, '', link);
-  };
-  return [selected, select];
 }
 
 type ShowCreated = (key: string, session: string) => void;

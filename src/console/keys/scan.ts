@@ -16,8 +16,16 @@ export interface Search {
   readonly prefix?: string | undefined;
 }
 
+/** Keys such as `arr[0]` and `/search?q=` are common, so these are wildcards only on request. */
+const GLOB_SYNTAX = /[?[\]\\]/g;
+
+export const hasGlobSyntax = (text: string): boolean => text.search(GLOB_SYNTAX) >= 0;
+
 /** Text without a wildcard is the start of a key. */
-export const patternOf = (text: string): string => (/[*?[\\]/.test(text) ? text : `${text}*`);
+export function patternOf(text: string, isGlob: boolean): string {
+  if (isGlob && hasGlobSyntax(text)) return text;
+  return text.replace(GLOB_SYNTAX, '\\$&') + (text.includes('*') ? '' : '*');
+}
 
 function scanUrl(path: string, search: Search, parameters: Record<string, string>): string {
   const { database, pattern, type, prefix } = search;

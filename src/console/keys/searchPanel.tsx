@@ -1,17 +1,20 @@
 /** The search form, and its results as a list, a tree or tags. */
 
-import { useState } from 'react';
+import { useEffect, useState } from 'react';
 import type { DescribedKey, JsonKey } from '../../protocol/http/diagnostics.js';
 import { KEY_TYPES } from '../../protocol/keyTypes.js';
 import { printable } from '../format.js';
+import { optionOf, type ParameterChanges, route, setParameters } from '../route.js';
+import { useStore } from '../store.js';
 import { Button } from '../ui/button.tsx';
 import { Choice, SearchForm, Select } from '../ui/form.tsx';
 import { BulkDelete } from './bulkDelete.tsx';
+import { GlobSwitch, useSearched } from './globSwitch.tsx';
 import { identityOf } from './keyApi.js';
 import { KeyList } from './keyList.tsx';
 import { KeyRow } from './keyRow.tsx';
 import { PrefixTree } from './prefixTree.tsx';
-import { patternOf, type Search } from './scan.js';
+import type { Search } from './scan.js';
 import { TagList } from './tags.tsx';
 
 const VIEWS = ['List', 'Tree', 'Tags'] as const;
@@ -42,8 +45,20 @@ function TypeSelect(props: { type: Search['type']; onChange: (type: Search['type
   );
 }
 
-function SeparatorSelect(props: { value: string; onChange: (separator: string) => void }) {
+function SeparatorSelect({ value }: { value: string }) {
+  const props = { value, onChange: (separator: string) => setParameters({ separator }) };
   return <Select label="Separator" options={SEPARATORS} nameOf={(it) => `a${it}b`} {...props} />;
+}
+
+function Branch({ prefix, onClear }: { prefix: string; onClear: () => void }) {
+  return (
+    <div className="scan-status">
+      <span>
+        Only keys that start with <code>{printable(prefix)}</code>
+      </span>
+      <Button onClick={onClear}>Show all</Button>
+    </div>
+  );
 }
 
 interface SearchPanelProps {
@@ -58,18 +73,23 @@ interface SearchPanelProps {
 
 export function SearchPanel(props: SearchPanelProps) {
   const { database, serial, onRefresh, onOpen, onDeleted } = props;
-  const [filter, setFilter] = useState<Omit<Search, 'database'>>({ pattern: '*' });
-  const [text, setText] = useState('');
-  const [view, setView] = useState<View>('List');
-  const [separator, setSeparator] = useState(':');
-  const pattern = patternOf(text);
-  const search = { ...filter, database };
-  const show = (next: View, change: Partial<Search> = {}): void => {
-    setView(next);
-    setFilter({ ...filter, prefix: undefined, ...change });
+  const { parameters } = useStore(route);
+  const searched = useSearched();
+  const [text, setText] = useState(searched.text);
+  useEffect(() => setText(searched.text), [searched.text]);
+  const view = optionOf(VIEWS, parameters.get('view'));
+  const separator = optionOf(SEPARATORS, parameters.get('separator'));
+  const search: Search = {
+    database,
+    pattern: searched.pattern,
+    type: KEY_TYPES.find((type) => type === parameters.get('type')),
+    prefix: parameters.get('prefix') ?? undefined,
+  };
+  const show = (next: View, changes: ParameterChanges = {}): void => {
+    setParameters({ view: next === 'List' ? undefined : next, prefix: undefined, ...changes });
     onRefresh();
   };
-  const key = `${serial} ${separator}`;
+  const key = JSON.stringify([serial, separator, search]);
   const onList = (prefix: string): void => show('List', { prefix });
   const onBulkDeleted = (): void => {
     props.onBulkDeleted();
@@ -84,34 +104,37 @@ export function SearchPanel(props: SearchPanelProps) {
         autoComplete="off"
         value={text}
         onChange={({ target }) => setText(target.value)}
-        onSearch={() => show(view, { pattern })}
+        onSearch={() =>
+          show(view, {
+            search: text || undefined,
+            ...(text !== searched.text && { glob: undefined }),
+          })
+        }
       >
         <OpenKey name={text} onOpen={onOpen} />
       </SearchForm>
+      <GlobSwitch />
       <div className="row toolbar">
         <Choice label="View" options={VIEWS} value={view} onChange={(next) => show(next)} />
         {view !== 'Tags' && (
           <TypeSelect
-            type={filter.type}
-            onChange={(type) => show(view, { type, prefix: filter.prefix })}
+            type={search.type}
+            onChange={(type) => show(view, { type, prefix: search.prefix })}
           />
         )}
-        {view === 'Tree' && <SeparatorSelect value={separator} onChange={setSeparator} />}
+        {view === 'Tree' && <SeparatorSelect value={separator} />}
         {view === 'List' && (
           <BulkDelete
+            // Back must not leave a dialog open over another search.
+            key={JSON.stringify(search)}
             search={search}
-            isSearched={pattern === filter.pattern}
+            isSearched={text === searched.text}
             onDone={onBulkDeleted}
           />
         )}
       </div>
-      {filter.prefix !== undefined && (
-        <div className="scan-status">
-          <span>
-            Only keys that start with <code>{printable(filter.prefix)}</code>
-          </span>
-          <Button onClick={() => show('List')}>Show all</Button>
-        </div>
+      {search.prefix !== undefined && (
+        <Branch prefix={search.prefix} onClear={() => show('List')} />
       )}
       {view === 'List' && <KeyList key={key} search={search} noun="key" row={row} />}
       {view === 'Tree' && (

@@ -1,9 +1,10 @@
-import { useMemo, useState } from 'react';
+import { useMemo } from 'react';
 import type { StatusDocument } from '../../protocol/http/clusterDocuments.js';
 import type { ByNode, Diagnostics } from '../../protocol/http/diagnostics.js';
 import { STATUS_PATH } from '../api/clusterPaths.js';
 import { requestJson } from '../api/http.js';
 import { type Loader, useJson, useResource } from '../api/resource.js';
+import { useParameter } from '../route.js';
 import { Choice, NodeSelect } from '../ui/form.tsx';
 import { Health } from '../ui/health.tsx';
 import { Page } from '../ui/layout.tsx';
@@ -32,8 +33,9 @@ const loadHistory: Loader<History> = async (signal, previous) => {
 function Overview() {
   const status = useJson<StatusDocument>(STATUS_PATH, POLL_MS);
   const history = useResource(loadHistory, POLL_MS);
-  const [node, setNode] = useState('');
-  const [span, setSpan] = useState<keyof typeof WINDOWS>('15 min');
+  const [node, setNode] = useParameter('node');
+  const [range, setSpan] = useParameter('range');
+  const span = WINDOW_NAMES.find((name) => name === range) ?? '15 min';
   const points = useMemo(
     () => (history.data ? pointsOf(history.data, node, WINDOWS[span]) : []),
     [history.data, node, span],

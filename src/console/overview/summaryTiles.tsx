@@ -11,6 +11,7 @@ import {
   formatPercent,
   formatRate,
 } from '../format.js';
+import { isUp } from '../ui/health.tsx';
 import { Facts } from '../ui/layout.tsx';
 import { diskPercent, highest, hitPercent, max, memoryPercent, sum } from './measures.js';
 
@@ -28,7 +29,7 @@ function tile(value: string, detail: string) {
 function nodesTile(status: StatusDocument | undefined) {
   if (status === undefined) return '–';
   const members = status.nodes.filter(({ role }) => role !== 'none');
-  const up = members.filter(({ status }) => status === 'alive');
+  const up = members.filter(isUp);
   const { copies } = status.replication;
   const detail = `${copies} ${copies === 1 ? 'copy' : 'copies'} of each key`;
   return tile(`${up.length} of ${members.length}`, detail);

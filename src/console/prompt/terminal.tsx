@@ -1,8 +1,17 @@
 /** The commands so far with their replies, and the line that is being typed. */
-import { type KeyboardEvent, useCallback, useEffect, useRef, useState } from 'react';
+import {
+  type KeyboardEvent,
+  type SyntheticEvent,
+  useCallback,
+  useEffect,
+  useRef,
+  useState,
+} from 'react';
+import { isDatabase } from '../../base/databases.js';
 import type { CommandDocs } from '../../prompt/commandDocs.js';
 import { useResource } from '../api/resource.js';
 import { printable } from '../format.js';
+import { route, setParameters } from '../route.js';
 import { useStore } from '../store.js';
 import { Dialog } from '../ui/action.tsx';
 import { Scrollable } from '../ui/layout.tsx';
@@ -10,6 +19,7 @@ import { type Entry, type Transcript, transcript } from './transcript.js';
 
 const MAX_SHOWN_LINE_LENGTH = 2000;
 const MAX_SHOWN_COMPLETIONS = 12;
+const MAX_ROWS = 8;
 const USAGE = 'HELP lists the commands. Tab completes, ↑ recalls, and CLEAR empties the page.';
 
 function Entries({ entries }: { entries: readonly Entry[] }) {
@@ -35,6 +45,7 @@ function Entries({ entries }: { entries: readonly Entry[] }) {
 }
 
 function hintFor(line: string, docs: CommandDocs | undefined): string {
+  if (line.includes('\n')) return 'Each line is a command. They run in order, until one fails.';
   if (line === '' || docs === undefined) return USAGE;
   const names = docs.complete(line);
   const list = names.slice(0, MAX_SHOWN_COMPLETIONS).join(', ');
@@ -53,23 +64,35 @@ function completed(line: string, names: readonly string[]): string {
 interface CommandLineProps {
   readonly current: Transcript;
   readonly isBusy: boolean;
-  readonly onEnter: (line: string) => void;
+  readonly draft: string;
+  readonly setDraft: (text: string) => void;
+  readonly onEnter: (lines: string) => void;
 }
 
-function CommandLine({ current, isBusy, onEnter }: CommandLineProps) {
+/** A text area, because an input would join pasted lines into one command. */
+function CommandLine({ current, isBusy, draft, setDraft, onEnter }: CommandLineProps) {
   const { prompt, history } = current;
   const docs = useResource(useCallback(() => prompt.docs(), [prompt])).data;
-  const [draft, setDraft] = useState('');
   /** The position in the history, or -1 for the draft. */
   const [recalled, setRecalled] = useState(-1);
   const line = history[recalled] ?? draft;
-  const input = useRef<HTMLInputElement>(null);
+  const input = useRef<HTMLTextAreaElement>(null);
   useEffect(() => input.current?.focus(), []);
   const type = (text: string): void => {
     setDraft(text);
     setRecalled(-1);
   };
+  const submit = (event: SyntheticEvent): void => {
+    event.preventDefault();
+    if (isBusy || line.trim() === '') return;
+    type('');
+    onEnter(line);
+  };
+  const rows = line.split('\n').length;
   const onKeyDown = (event: KeyboardEvent): void => {
+    if (event.nativeEvent.isComposing) return;
+    if (event.key === 'Enter' && !event.shiftKey) submit(event);
+    if (rows > 1) return;
     const isTab = event.key === 'Tab' && !event.shiftKey && line !== '';
     const longer = isTab ? completed(line, docs?.complete(line) ?? []) : line;
     if (event.key === 'ArrowUp') setRecalled(Math.min(recalled + 1, history.length - 1));
@@ -80,18 +103,11 @@ function CommandLine({ current, isBusy, onEnter }: CommandLineProps) {
     event.preventDefault();
   };
   return (
-    <form
-      className="field"
-      onSubmit={(event) => {
-        event.preventDefault();
-        if (isBusy || line.trim() === '') return;
-        onEnter(line);
-        type('');
-      }}
-    >
+    <form className="field" onSubmit={submit}>
       <div className="row search">
         <code className="muted">{prompt.label}</code>
-        <input
+        <textarea
+          rows={Math.min(rows, MAX_ROWS)}
           ref={input}
           aria-label="Command"
           aria-describedby="command-hint"
@@ -111,27 +127,59 @@ function CommandLine({ current, isBusy, onEnter }: CommandLineProps) {
   );
 }
 
+/** Keeps the prompt's database and that of the URL the same. */
+function useDatabaseInUrl({ prompt }: Transcript): void {
+  const { parameters, database } = useStore(route);
+  const linked = parameters.has('database') && isDatabase(database) ? database : undefined;
+  const seen = useRef<number>(undefined);
+  // Before the label is rendered, so that it never shows another database than a command would use.
+  if (linked !== undefined && linked !== seen.current) prompt.select(linked);
+  seen.current = linked;
+  const selected = prompt.database;
+  useEffect(() => {
+    if (selected !== (linked ?? 0)) setParameters({ database: `${selected}` }, 'replace');
+  }, [selected, linked]);
+}
+
 export function Terminal() {
   const current = useStore(transcript);
   const entries = useStore(current.entries);
-  const [unconfirmed, setUnconfirmed] = useState<{ line: string; question: string }>();
-  const onEnter = (line: string): void => {
+  useDatabaseInUrl(current);
+  const [draft, setDraft] = useState('');
+  const [isRunning, setRunning] = useState(false);
+  const [asked, setAsked] = useState<{ question: string; answer: (isYes: boolean) => void }>();
+  const isConfirmed = useRef(false);
+  const mayRun = (line: string): boolean | Promise<boolean> => {
     const question = current.questionFor(line);
-    if (question === undefined) void current.run(line);
-    else setUnconfirmed({ line, question });
+    return question === undefined || new Promise((answer) => setAsked({ question, answer }));
   };
-  const isBusy = entries.some(({ output }) => output === undefined);
+  // A line may rely on the one before it, such as a SELECT, so the rest waits after a failure.
+  const onEnter = async (text: string): Promise<void> => {
+    const lines = text.split('\n').filter((line) => line.trim() !== '');
+    setRunning(true);
+    for (let line = lines.shift(); line !== undefined; line = lines.shift())
+      if (!((await mayRun(line)) && (await current.run(line)))) break;
+    setDraft((typed) => [...lines, typed].filter(Boolean).join('\n'));
+    setRunning(false);
+  };
+  const isBusy = isRunning || entries.some(({ output }) => output === undefined);
   return (
     <section className="card stack terminal" aria-label="Prompt">
       <Entries entries={entries} />
-      <CommandLine current={current} isBusy={isBusy} onEnter={onEnter} />
-      {unconfirmed && (
+      <CommandLine {...{ current, isBusy, draft, setDraft, onEnter }} />
+      {asked && (
         <Dialog
-          title={unconfirmed.question}
+          title={asked.question}
           confirm="Delete"
           variant="danger"
-          run={() => current.run(unconfirmed.line)}
-          onClose={() => setUnconfirmed(undefined)}
+          run={async () => {
+            isConfirmed.current = true;
+          }}
+          onClose={() => {
+            setAsked(undefined);
+            asked.answer(isConfirmed.current);
+            isConfirmed.current = false;
+          }}
         >
           <p>They are deleted on all nodes. This cannot be undone. Strong keys stay.</p>
         </Dialog>

@@ -55,15 +55,19 @@ export class Transcript {
     }
   }
 
-  /** Never rejects. */
-  async run(line: string): Promise<void> {
+  /** Resolves to whether the line has succeeded. Never rejects. */
+  async run(line: string): Promise<boolean> {
     const { entries } = this;
     this.history = [line, ...this.history.filter((it) => it !== line)].slice(0, MAX_ENTRIES);
-    if (line.trim().toUpperCase() === 'CLEAR') return entries.set([]);
+    if (line.trim().toUpperCase() === 'CLEAR') {
+      entries.set([]);
+      return true;
+    }
     const entry = { id: ++this.#lastId, label: this.prompt.label, line };
     entries.set([...entries.get().slice(-MAX_ENTRIES), entry]);
     const finished = { ...entry, ...(await this.#execute(line)) };
     entries.set(entries.get().map((it) => (it === entry ? finished : it)));
+    return !finished.isError;
   }
 
   async #execute(line: string): Promise<Pick<Entry, 'output' | 'isError'>> {

@@ -1,8 +1,8 @@
 /** Lists, reads and writes strong keys over the HTTP API. */
-import type { StrongKeyPage } from '../../protocol/http/diagnostics.js';
+import type { JsonKey, StrongKeyPage } from '../../protocol/http/diagnostics.js';
 import { ApiError, request } from '../api/http.js';
-import { addressProblem, decodeText, parseHex, toHex } from '../keys/encoding.js';
-import { IF_ABSENT, ifUnchanged, requestWrite } from '../keys/keyApi.js';
+import { addressProblem, type Draft, type Format } from '../keys/encoding.js';
+import { formatOf, IF_ABSENT, ifUnchanged, putOptions, requestWrite } from '../keys/keyApi.js';
 
 export const KEYS_PATH = '/v1/strong/keys';
 export const LOCKS_PATH = '/v1/strong/locks';
@@ -13,44 +13,40 @@ export type ListedKey = StrongKeyPage['keys'][number];
 export interface StrongItem {
   readonly key: string;
   readonly value: Uint8Array;
-  /** The value as it is edited: its text, or else hex. */
-  readonly text: string;
-  readonly isHex: boolean;
+  readonly format: Format;
+  readonly isMessagePack: boolean;
   readonly contentType: string;
   readonly version: string;
   readonly ttlMs: number | undefined;
 }
 
-/** Text without a wildcard is a prefix. */
-export function listUrl(path: string, search: string, cursor: string | undefined): string {
-  const filter = /[*?[\\]/.test(search) ? { match: search } : { prefix: search };
-  const query = new URLSearchParams({ ...filter, limit: `${PAGE_ENTRIES}`, cursor: cursor ?? '' });
-  return `${path}?${query}`;
+export function listUrl(path: string, pattern: string, cursor: string): string {
+  // A node finds a prefix without reading the other keys.
+  const prefix = /^([^*?[\\]*)\*$/.exec(pattern)?.[1];
+  const filter = prefix === undefined ? { match: pattern } : { prefix };
+  return `${path}?${new URLSearchParams({ ...filter, limit: `${PAGE_ENTRIES}`, cursor })}`;
 }
 
 /** Throws if the key cannot be addressed, so that no request reaches another key. */
-function urlOf(listed: Pick<ListedKey, 'key' | 'key_base64'>): string {
+function urlOf(listed: JsonKey): string {
   const problem = addressProblem(listed);
   if (problem !== undefined) throw new Error(`${problem} Use a client library.`);
   return `${KEYS_PATH}/${encodeURIComponent(listed.key)}`;
 }
 
 /** Null if the key does not exist. */
-export async function readItem(listed: ListedKey, signal: AbortSignal): Promise<StrongItem | null> {
+export async function readItem(listed: JsonKey, signal: AbortSignal): Promise<StrongItem | null> {
   try {
     const response = await request(urlOf(listed), { signal });
     const { headers } = response;
     const value = new Uint8Array(await response.arrayBuffer());
     const contentType = headers.get('content-type') ?? '';
-    const hasText = /^(text\/plain|application\/(json|octet-stream))/.test(contentType);
-    const decoded = hasText ? decodeText(value) : undefined;
-    // A text area would change carriage returns, and hide the other control characters.
-    const text = /[^\P{Cc}\n\t]/u.test(decoded ?? '') ? undefined : decoded;
     return {
       key: listed.key,
       value,
-      text: text ?? toHex(value),
-      isHex: text === undefined,
+      format: formatOf(contentType, { value, isTruncated: false }),
+      // Only for MessagePack does the representation depend on the request.
+      isMessagePack: /(^|[ ,])accept(,|$)/i.test(headers.get('vary') ?? ''),
       contentType,
       version: /\d+/.exec(headers.get('etag') ?? '')?.[0] ?? '',
       ttlMs: Number(headers.get('orlop-ttl-ms')) || undefined,
@@ -67,10 +63,9 @@ export function createItem(key: string, text: string, ttl: string): Promise<Resp
   return requestWrite(url, { method: 'PUT', headers, body: text });
 }
 
-export function updateItem(item: StrongItem, text: string): Promise<Response> {
-  const headers = { ...ifUnchanged(item), 'content-type': item.contentType };
-  const body = item.isHex ? parseHex(text) : text;
-  return requestWrite(`${urlOf(item)}?ttl=keep`, { method: 'PUT', headers, body });
+export function updateItem(item: StrongItem, draft: Draft): Promise<Response> {
+  const options = putOptions(draft, ifUnchanged(item), item.contentType);
+  return requestWrite(`${urlOf(item)}?ttl=keep`, options);
 }
 
 export function deleteItem(item: StrongItem): Promise<Response> {

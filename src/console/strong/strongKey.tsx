@@ -1,19 +1,18 @@
 /** The value of a strong key, and the dialogs that create, edit and delete one. */
 import { useCallback } from 'react';
-import { useResource } from '../api/resource.js';
+import type { JsonKey } from '../../protocol/http/diagnostics.js';
 import { formatDuration, printable } from '../format.js';
+import { draftIn } from '../keys/bytesField.tsx';
 import { hexDump, indentJson } from '../keys/encoding.js';
-import { TtlField } from '../keys/keyActions.tsx';
-import { KeyView, StoredValue } from '../keys/keyView.tsx';
+import { EditFields, TtlField } from '../keys/keyActions.tsx';
+import { KeyView, StoredValue, useLiveKey } from '../keys/keyView.tsx';
 import { Action } from '../ui/action.tsx';
 import { Field, TextArea, textOf } from '../ui/form.tsx';
 import { Facts } from '../ui/layout.tsx';
-import { Notice } from '../ui/states.tsx';
 import {
   createItem,
   deleteItem,
   KEYS_PATH,
-  type ListedKey,
   readItem,
   type StrongItem,
   updateItem,
@@ -47,12 +46,11 @@ export function CreateStrongKey({ onCreated }: { onCreated: () => void }) {
 
 interface ActionsProps {
   readonly item: StrongItem;
-  readonly type: ListedKey['type'];
   readonly onChanged: () => void;
   readonly onDeleted: () => void;
 }
 
-function Actions({ item, type, onChanged, onDeleted }: ActionsProps) {
+function Actions({ item, onChanged, onDeleted }: ActionsProps) {
   const name = printable(item.key, 60);
   return (
     <>
@@ -61,17 +59,11 @@ function Actions({ item, type, onChanged, onDeleted }: ActionsProps) {
         title={`Edit ${name}`}
         confirm="Save"
         needs={['PUT', `${KEYS_PATH}/`]}
-        run={(form) => updateItem(item, textOf(form, 'value')).then<void>(onChanged)}
+        run={(form) => updateItem(item, draftIn(form, 'value')).then<void>(onChanged)}
         done="Value saved."
+        isSnapshot
       >
-        <TextArea label="Value" name="value" rows={9} defaultValue={item.text} />
-        {item.isHex && <p>Edited in hex. The encoding stays.</p>}
-        {type === 'msgpack' && (
-          <Notice tone="warn">
-            Saving changes the encoding from MessagePack to JSON: dates, maps, bytes and big
-            integers lose their types.
-          </Notice>
-        )}
+        <EditFields {...item} />
       </Action>
       <Action
         button="Delete"
@@ -80,6 +72,7 @@ function Actions({ item, type, onChanged, onDeleted }: ActionsProps) {
         needs={['DELETE', `${KEYS_PATH}/`]}
         run={() => deleteItem(item).then<void>(onDeleted)}
         done="Key deleted."
+        isSnapshot
       >
         <p>This cannot be undone.</p>
       </Action>
@@ -88,15 +81,16 @@ function Actions({ item, type, onChanged, onDeleted }: ActionsProps) {
 }
 
 function Value({ item }: { item: StrongItem }) {
-  const { value, text, isHex, contentType } = item;
-  const json = contentType.startsWith('application/json') ? indentJson(text) : undefined;
-  return <StoredValue text={isHex ? hexDump(value) : (json ?? text)} isHex={isHex} />;
+  const { value, format } = item;
+  const isHex = format === 'Hex';
+  const text = isHex ? hexDump(value) : new TextDecoder().decode(value);
+  return <StoredValue text={(format === 'JSON' && indentJson(text)) || text} isHex={isHex} />;
 }
 
-type StrongKeyProps = Omit<ActionsProps, 'item' | 'type'> & { readonly listed: ListedKey };
+type StrongKeyProps = Omit<ActionsProps, 'item'> & { readonly listed: JsonKey };
 
 export function StrongKey({ listed, onChanged, onDeleted }: StrongKeyProps) {
-  const resource = useResource(
+  const resource = useLiveKey(
     useCallback((signal: AbortSignal) => readItem(listed, signal), [listed]),
   );
   const reload = (): void => {
@@ -104,7 +98,7 @@ export function StrongKey({ listed, onChanged, onDeleted }: StrongKeyProps) {
     onChanged();
   };
   const actions = (item: StrongItem) => (
-    <Actions item={item} type={listed.type} onChanged={reload} onDeleted={onDeleted} />
+    <Actions item={item} onChanged={reload} onDeleted={onDeleted} />
   );
   return (
     <KeyView name={listed.key} resource={resource} onReload={reload} actions={actions}>

@@ -3,6 +3,7 @@ import { useEffect, useState } from 'react';
 import type { LockPage, StrongKeyPage } from '../../protocol/http/diagnostics.js';
 import { formatBytes, formatCount, formatDuration, printable } from '../format.js';
 import { SelectionCard } from '../keys/keyView.tsx';
+import { useSelection } from '../keys/selection.js';
 import { route } from '../route.js';
 import { useStore } from '../store.js';
 import { Page } from '../ui/layout.tsx';
@@ -18,8 +19,8 @@ const LOCKS_POLL_MS = 2000;
 
 function Keys({ creations }: { creations: number }) {
   const search = useSearch<StrongKeyPage>(KEYS_PATH);
-  const { reload } = search.page;
-  const [selected, select] = useState<ListedKey>();
+  const { reload } = search;
+  const [selected, select] = useSelection();
   useEffect(() => {
     if (creations > 0) reload();
   }, [creations, reload]);
@@ -47,7 +48,9 @@ function Keys({ creations }: { creations: number }) {
     <div className="split even">
       <Listing noun="strong keys" search={search} rowsOf={({ keys }) => keys} columns={columns} />
       <SelectionCard selected={selected}>
-        {(listed) => <StrongKey listed={listed} onChanged={reload} onDeleted={onDeleted} />}
+        {(listed) => (
+          <StrongKey key={listed.key} listed={listed} onChanged={reload} onDeleted={onDeleted} />
+        )}
       </SelectionCard>
     </div>
   );

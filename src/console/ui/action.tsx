@@ -1,8 +1,10 @@
 /** A button that opens a modal dialog, in which the user confirms a change. */
 import { type ReactNode, useEffect, useId, useRef, useState } from 'react';
+import { messageOf } from '../../base/errors.js';
 import { type Denial, useDenial } from '../api/permissions.js';
 import { Button, type ButtonProps } from './button.tsx';
 import { useSubmit } from './form.tsx';
+import { type Outcome, showOutcome } from './outcomes.tsx';
 import { Notice } from './states.tsx';
 import { showToast } from './toast.tsx';
 
@@ -11,8 +13,8 @@ interface DialogProps {
   /** The text of the button that confirms. */
   readonly confirm: string;
   readonly variant?: ButtonProps['variant'];
-  /** Resolves to a message for the user. An error keeps the dialog open. */
-  readonly run: (form: FormData) => Promise<string> | Promise<void>;
+  /** Resolves to a passing message, or to one that stays. An error keeps the dialog open. */
+  readonly run: (form: FormData) => Promise<string | Outcome> | Promise<void>;
   /** A fixed message, in place of the result of `run`. */
   readonly done?: string;
   readonly children: ReactNode;
@@ -25,11 +27,13 @@ export function Dialog(props: DialogProps & { readonly onClose: () => void }) {
   const { isBusy, error, onSubmit } = useSubmit(async (form) => {
     try {
       const message = await props.run(form);
-      showToast(props.done ?? message ?? '');
+      if (typeof message === 'object') showOutcome(message);
+      else showToast(props.done ?? message ?? '');
       dialog.current?.close();
     } catch (reason) {
       // The user may have closed the dialog while the request ran.
-      if (!dialog.current?.open) showToast(`${props.title} failed. ${String(reason)}`);
+      if (!dialog.current?.open)
+        showOutcome({ text: `${props.title} failed. ${messageOf(reason)}` });
       throw reason;
     }
   });
@@ -59,18 +63,21 @@ interface ActionProps
   readonly confirm?: string;
   /** The route that the user must be permitted to use. */
   readonly needs: Parameters<Denial>;
+  /** The dialog keeps the props that it opened with, so that it acts on what the user saw. */
+  readonly isSnapshot?: boolean;
 }
 
 export function Action(props: ActionProps) {
   const { icon, button = '', label, variant, confirm = button } = props;
-  const [isOpen, setOpen] = useState(false);
+  const [opened, setOpened] = useState<ActionProps>();
+  const shown = opened && (props.isSnapshot ? opened : props);
   const disabledReason = useDenial()(...props.needs) ?? props.disabledReason;
   return (
     <>
-      <Button {...{ icon, label, variant, disabledReason }} onClick={() => setOpen(true)}>
+      <Button {...{ icon, label, variant, disabledReason }} onClick={() => setOpened(props)}>
         {button}
       </Button>
-      {isOpen && <Dialog {...props} confirm={confirm} onClose={() => setOpen(false)} />}
+      {shown && <Dialog {...shown} confirm={confirm} onClose={() => setOpened(undefined)} />}
     </>
   );
 }

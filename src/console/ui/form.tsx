@@ -1,4 +1,11 @@
-import { type ComponentProps, type SyntheticEvent, useId, useState } from 'react';
+import {
+  type ComponentProps,
+  type SyntheticEvent,
+  useEffect,
+  useId,
+  useRef,
+  useState,
+} from 'react';
 import { messageOf } from '../../base/errors.js';
 
 type FieldProps = ComponentProps<'input'> & { readonly label: string; readonly hint?: string };
@@ -112,11 +119,18 @@ export function Filter({ label = 'Filter', placeholder = label, onChange }: Filt
 interface SearchFormProps extends ComponentProps<'input'> {
   /** The text of the button that submits. */
   readonly verb?: string;
+  /** The text of the current search, which Back and a reload put into the field. */
+  readonly searched?: string;
   readonly onSearch: (text: string) => void;
 }
 
 /** `children` follow the button. */
-export function SearchForm({ verb = 'Search', onSearch, children, ...input }: SearchFormProps) {
+export function SearchForm(props: SearchFormProps) {
+  const { verb = 'Search', searched, onSearch, children, ...input } = props;
+  const field = useRef<HTMLInputElement>(null);
+  useEffect(() => {
+    if (field.current && searched !== undefined) field.current.value = searched;
+  }, [searched]);
   return (
     <form
       className="row search"
@@ -125,7 +139,14 @@ export function SearchForm({ verb = 'Search', onSearch, children, ...input }: Se
         onSearch(textOf(new FormData(event.currentTarget), 'search'));
       }}
     >
-      <input type="search" name="search" autoCapitalize="off" spellCheck={false} {...input} />
+      <input
+        ref={field}
+        type="search"
+        name="search"
+        autoCapitalize="off"
+        spellCheck={false}
+        {...input}
+      />
       <button type="submit" className="button">
         {verb}
       </button>

@@ -1,4 +1,4 @@
-import type { StatusDocument } from '../../protocol/http/clusterDocuments.js';
+import type { StatusDocument, StatusNode } from '../../protocol/http/clusterDocuments.js';
 import { isConnected } from '../api/http.js';
 import { useStore } from '../store.js';
 import { Icon } from './icon.tsx';
@@ -13,6 +13,10 @@ const STATES: Readonly<Record<string, readonly [Tone, summary: string]>> = {
 
 const WARNED = ['warn', 'All nodes are up, but there are warnings.'] as const;
 const STALE = ['neutral', 'Its present state is unknown.'] as const;
+
+/** Gossip takes some seconds to suspect a frozen node, but its report is missing at once. */
+export const isUp = ({ status, uptime }: StatusNode): boolean =>
+  status === 'alive' && uptime !== null;
 
 export function Health({ health }: { health: StatusDocument['health'] }) {
   const { overall, warnings = [] } = health;

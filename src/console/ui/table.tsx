@@ -1,5 +1,6 @@
-import { type ReactNode, useState } from 'react';
+import type { ReactNode } from 'react';
 import { formatCount } from '../format.js';
+import { useParameter } from '../route.js';
 import { Button } from './button.tsx';
 import { Scrollable } from './layout.tsx';
 import { Placeholder } from './states.tsx';
@@ -79,9 +80,14 @@ export function Table<Row>({ emptyText, ...table }: TableProps<Row>) {
   return <PagedTable {...table} />;
 }
 
+/** The parameter of the URL that has the page of the table with this label. */
+export const pageParameterOf = (label: string): string => `${label.replaceAll(' ', '-')}-page`;
+
 /** Renders one page of rows at a time. */
 function PagedTable<Row>({ label, columns, rows, idOf }: TableProps<Row>) {
-  const [wanted, setPage] = useState(0);
+  const [number, setNumber] = useParameter(pageParameterOf(label));
+  const wanted = Math.max(0, Number.parseInt(number, 10) - 1 || 0);
+  const setPage = (index: number): void => setNumber(index === 0 ? '' : `${index + 1}`);
   const lastPage = Math.max(0, Math.ceil(rows.length / PAGE_ROWS) - 1);
   const page = Math.min(wanted, lastPage);
   const first = page * PAGE_ROWS;

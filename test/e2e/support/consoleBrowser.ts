@@ -7,6 +7,8 @@ import { type Browser, chromium, type Locator, type Page } from '../../../tools/
 const TIMEOUT_MS = 90_000;
 export const WAIT = { timeout: TIMEOUT_MS, interval: 100 };
 const FLAGS = ['--no-sandbox', '--disable-gpu', '--disable-background-networking'];
+/** The page polls the open key, and so may ask for it just after its deletion. */
+const MISSING_KEY = /status of 404 .*\/v1\/(meta|keys|collections|streams\/\w+|strong\/keys)\//;
 const DESKTOP = { width: 1280, height: 800 };
 const PHONE = { width: 390, height: 800 };
 /** The folder for screenshots, which `npm run screenshots` sets. */
@@ -28,8 +30,8 @@ export class ConsoleTab {
     page.setDefaultTimeout(TIMEOUT_MS);
     page.on('pageerror', (error) => this.problems.push(String(error)));
     page.on('console', (message) => {
-      if (message.type() === 'error')
-        this.problems.push(`${message.text()} ${message.location().url}`);
+      const problem = `${message.text()} ${message.location().url}`;
+      if (message.type() === 'error' && !MISSING_KEY.test(problem)) this.problems.push(problem);
     });
     page.on('request', (request) => {
       if (new URL(request.url()).origin !== origin) this.problems.push(request.url());
