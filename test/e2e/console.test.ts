@@ -1,5 +1,6 @@
 /** The console in Chromium, against one three-node cluster under load. The tests run in order. */
 
+import { join } from 'node:path';
 import { setTimeout as wait } from 'node:timers/promises';
 import { afterAll, afterEach, beforeAll, expect, it, onTestFinished } from 'vitest';
 import { SUPPORTED_VERSIONS } from '../../src/base/clusterVersion.js';
@@ -55,7 +56,7 @@ async function runLoad(): Promise<void> {
 }
 
 beforeAll(async () => {
-  const file = JSON.parse(usersFile({ ada: ['admin'], reader: ['reader'] }));
+  const file = JSON.parse(usersFile({ ada: ['admin'], reader: ['reader'], watcher: ['monitor'] }));
   file.users.ada.password = await hashPassword(PASSWORD, systemRandom);
   const flags = [
     ...['--users-file', folder.write('users.yaml', JSON.stringify(file))],
@@ -66,6 +67,7 @@ beforeAll(async () => {
   const flagsOf = (_: string, n: number): string[] => [
     ...flags,
     ...['--name', `node-${n + 1}`, ...(n < 3 ? ['--zone', `rack-${n + 1}`] : [])],
+    ...(n === 2 ? ['--data-dir', join(folder.path, 'data')] : []),
   ];
   cluster = await TestCluster.prepare(flagsOf);
   await cluster.launchAll();
@@ -336,6 +338,51 @@ it('shows the API reference', async () => {
   await tab.inspect('api');
   await tab.page.getByLabel('Filter').fill('counter');
   await expect.poll(() => tab.page.locator('details').count(), WAIT).toBe(1);
+});
+
+it('keeps a decommissioned node out, and counts each key once while data moves', async () => {
+  const state = async (server = first()) =>
+    JSON.parse((await request(server, keyOf('ada'), '/cache/cluster/status')).text);
+  await tab.goTo('cluster');
+  const address = { 'Gossip address': `localhost:${cluster.ports[2]}` };
+  await tab.act('Add node', address);
+  await tab.see('node-3 is a member already', tab.region('Messages'));
+  const row = tab.page.getByRole('row', { name: /node-3 127/ });
+  await tab.act('Decommission node-3');
+  await tab.see('leaving', row);
+  const roles = new Set<string>();
+  while (cluster.at(2).process.exitCode === null) {
+    roles.add((await state()).nodes[2].role);
+    await wait(100);
+  }
+  expect([...roles].filter((role) => role !== 'leaving')).toEqual(['none']);
+
+  const restarted = await cluster.launch(2);
+  await tab.see('alive', row);
+  await tab.see('no member', row);
+  expect((await state(restarted)).health.issues).toContainEqual(
+    expect.stringContaining('was decommissioned'),
+  );
+  // With two nodes, each has every key, and a weight of 0 would leave one copy.
+  await tab.button('Set the weight of node-2').click();
+  await tab.submit({ Weight: '0' });
+  await tab.see('leaves only one copy of each key', tab.page.getByRole('dialog'));
+  await tab.button('Cancel').click();
+  expect((await state()).nodes.map(({ weight }: { weight: number }) => weight)).toEqual([1, 1, 0]);
+
+  await tab.act('Add node', address);
+  await expect.poll(async () => (await state()).nodes[2].role, WAIT).toBe('owner');
+  await expect.poll(async () => (await state()).health.overall, WAIT).toBe('healthy');
+  // The first two still have all keys, which are the products and about 200 others.
+  const { nodes, distinct_keys: count } = await state();
+  expect(nodes[0].keys).toBeGreaterThan(KEY_COUNT);
+  expect(Math.abs(count - nodes[0].keys)).toBeLessThan(200);
+  await tab.goTo('overview');
+  await tab.see(/^Keys4(\.\d+)?K1[01](\.\d+)?K with copies$/, tab.region('Summary'));
+  await tab.see(/^4,[0-2]\d\d$/, tab.region('Databases').getByRole('row', { name: /^Database 0/ }));
+  // The messages have outlasted the page.
+  await tab.inspect('messages');
+  while (await tab.region('Messages').isVisible()) await tab.button('Dismiss').first().click();
 });
 
 it('shows a killed node as dead, and as disconnected in its own console', VARIANT, async () => {
