@@ -127,6 +127,7 @@ export class ClusterAdmin {
       roleIssue: node.waits.issue,
       hasCaughtUp: node.waits.phase === 'awaitingRestoration',
       leaveWaitsFor: node.decommission.waitsFor,
+      isDecommissioned: node.decommission.started || node.controller.departures.hasLeft,
       sharedSettings: settings.current.shared,
       unsavedSettings: Object.keys(settings.current.unsaved),
     };

@@ -42,6 +42,8 @@ const WORK_PROGRESS = z.object({ share: count, remainingMs: count.optional() });
 
 const NODE_STATS = z.object({
   keys: count,
+  /** See `StrayKeys`. */
+  strayKeys: lenient(count),
   memoryBytes: count,
   memoryLimitBytes: lenient(count),
   uptimeMs: count,
@@ -82,6 +84,8 @@ const NODE_STATS = z.object({
   mayForgetCluster: lenient(z.boolean()),
   /** The condition that the node waits for, while it is being decommissioned. */
   leaveWaitsFor: lenient(z.string()),
+  /** Whether the node is leaving or has left, and so does not ask for admission. */
+  isDecommissioned: lenient(z.boolean()),
   /** See `RunningSettings.shared`. */
   sharedSettings: lenient(z.record(z.string(), z.string())),
   /** The safety settings whose values a restart would change. */

@@ -75,11 +75,15 @@ function percent(part: number, total: number): number {
   return total === 0 ? 0 : Math.round((10_000 * part) / total) / 100;
 }
 
-function roleOf(id: string, topology: Topology | undefined, isPresent: boolean): string {
+function roleOf(id: string, sources: StatusSources, isPresent: boolean): string {
+  const { topology, stats, unresponsive = [] } = sources;
   if (topology !== undefined && isDraining(topology, id)) return 'leaving';
+  const own = stats.get(id);
   const member = topology && memberOf(topology.target, id);
+  if (member !== undefined && own?.leaveWaitsFor !== undefined) return 'leaving';
   if (member !== undefined) return member.weight > 0 ? 'owner' : 'standby';
-  return isPresent ? 'joining' : 'none';
+  // A node that has left stops responding a moment before gossip reports it.
+  return isPresent && !own?.isDecommissioned && !unresponsive.includes(id) ? 'joining' : 'none';
 }
 
 /** By node: the age of the oldest write that any other node has yet to deliver to it. */
@@ -145,7 +149,7 @@ function nodesOf(sources: StatusSources, availability: Availability | undefined)
       port,
       ...(clientAddress !== undefined && { client_address: clientAddress }),
       status,
-      role: roleOf(id, topology, PRESENT.includes(status)),
+      role: roleOf(id, sources, PRESENT.includes(status)),
       zone: entry?.zone ?? zone,
       weight: (topology && memberOf(topology.target, id))?.weight ?? 0,
       version,
@@ -161,8 +165,9 @@ function distinctKeysOf(sources: StatusSources): number | null {
   const holders = sources.previousPlacement ?? sources.placement;
   if (holders === undefined) return null;
   return distinctKeys(
-    [...sources.stats].map(([id, { keys }]) => ({
+    [...sources.stats].map(([id, { keys, strayKeys }]) => ({
       keys,
+      stray_keys: strayKeys,
       keyspace_share: keyspaceShareOf(holders, id),
     })),
   );
@@ -377,7 +382,7 @@ function issuesOf(sources: StatusSources, availability: Availability | undefined
 /** The steps of a join before and after its migration, in which no other node should stop. */
 function joinIssues({ topology, stats, shards = [] }: StatusSources): string[] {
   if (topology === undefined) return [];
-  const waiting = [...stats].filter(([, { cluster }]) => cluster === '');
+  const waiting = [...stats].filter(([, own]) => own.cluster === '' && !own.isDecommissioned);
   return [
     ...waiting.map(([id]) => `${id} has not been admitted yet`),
     ...missingVoterIssues(topology, shards),

@@ -22,6 +22,7 @@ import { ClusterScripts } from '../admin/redis/clusterScripts.js';
 import type { RespService } from '../admin/redis/respService.js';
 import { NodeScripts } from '../admin/redis/scriptCache.js';
 import type { SettingsAdmin } from '../admin/settingsAdmin.js';
+import { StrayKeys } from '../admin/strayKeys.js';
 import type { StandaloneVersion } from '../admin/versionRaise.js';
 import { systemClock } from '../base/clock.js';
 import { databasesIn, maskOfModes } from '../base/databases.js';
@@ -84,6 +85,7 @@ export class AdminService {
   readonly #scripts: NodeScripts;
   readonly #deps: AdminServiceDeps;
   readonly #history: History;
+  readonly #strayKeys: StrayKeys;
   readonly #copies: PointInTimeSource;
   readonly #queue = new AdminQueue(systemRuntime);
   readonly #quotaHealth = new QuotaHealth();
@@ -107,8 +109,13 @@ export class AdminService {
     const { store, lane, pipeline, view, progress } = deps.thread;
     const parts = { store, lane, pipeline, view, progress, recorder: deps.recorder };
     this.#copies = new PointInTimeSource({ ...systemRuntime, ...parts });
+    this.#strayKeys = new StrayKeys({ view, lane, clock: systemClock });
     const lagMs = (): number => maxLagMs(this.#sources.peers?.lags() ?? []);
-    this.#history = new History({ ...systemRuntime, lagMs });
+    this.#history = new History({
+      ...systemRuntime,
+      lagMs,
+      strayKeys: (it) => this.#countStrayKeys(it),
+    });
     this.#history.start(() => this.#sample());
   }
 
@@ -116,6 +123,10 @@ export class AdminService {
     const snapshot = takeSnapshot(this.#sources);
     this.#quotaHealth.observe(snapshot.store.databases, systemClock.monotonicMs());
     return this.#notePeak(snapshot);
+  }
+
+  #countStrayKeys({ store }: Pick<Snapshot, 'store'>): number {
+    return sumOf(this.#strayKeys.among(store.databases), Number);
   }
 
   attachStandalone(version: StandaloneVersion): void {
@@ -287,6 +298,7 @@ export class AdminService {
     const { view } = this.#deps.thread;
     return {
       keyspace_share: keyspaceShare,
+      stray_keys: this.#strayKeys.among(store.databases),
       unsharded: databasesIn(view.unsharded),
       durable: databasesIn(view.durable | maskOfModes(quotas, 'noeviction')),
       quota_usage: quotaUsage.map(({ database, usedRatio }) => ({ database, ratio: usedRatio })),
@@ -326,6 +338,7 @@ export class AdminService {
     const isStuck = shared.stuckThreads > 0;
     return {
       keys,
+      strayKeys: this.#countStrayKeys({ store }),
       uptimeMs,
       memoryBytes: store.memory.usedBytes,
       memoryLimitBytes: store.memory.storeBytes,

@@ -4,6 +4,8 @@ export interface HeldKeys {
   readonly keys: number;
   /** The share of all partitions, from 0 to 1, of which the node holds a copy. */
   readonly keyspace_share: number;
+  /** The `keys` in other partitions, which it is receiving or has yet to drop. */
+  readonly stray_keys?: number | null | undefined;
 }
 
 /**
@@ -13,6 +15,7 @@ export interface HeldKeys {
 export function distinctKeys(nodes: readonly HeldKeys[]): number | null {
   const owners = nodes.filter(({ keyspace_share }) => keyspace_share > 0);
   const sum = (field: keyof HeldKeys): number =>
-    owners.reduce((total, owner) => total + owner[field], 0);
-  return owners.length === 0 ? null : Math.round(sum('keys') / sum('keyspace_share'));
+    owners.reduce((total, owner) => total + (owner[field] ?? 0), 0);
+  if (owners.length === 0) return null;
+  return Math.round((sum('keys') - sum('stray_keys')) / sum('keyspace_share'));
 }

@@ -48,6 +48,7 @@ const FIELDS = [
   'clients',
   'peer_links',
   'lag_ms',
+  'stray_keys',
 ] as const satisfies readonly (keyof HistorySample)[];
 
 /** NaN stands for null, which it also becomes in JSON. */
@@ -55,6 +56,7 @@ export type HistoryRow = readonly number[];
 
 export interface HistoryDeps extends Pick<Runtime, 'clock' | 'timers'> {
   readonly lagMs: () => number;
+  readonly strayKeys?: (snapshot: Snapshot) => number;
 }
 
 /** The counters that a sample has as rates. */
@@ -164,7 +166,7 @@ export class History {
   }
 
   #record(snapshot: Snapshot): void {
-    const { clock, lagMs } = this.#deps;
+    const { clock, lagMs, strayKeys } = this.#deps;
     const now = { ...countersOf(snapshot), monotonicMs: clock.monotonicMs() };
     const oldest = this.#totals[0];
     const previous = this.#totals.at(-1);
@@ -178,6 +180,7 @@ export class History {
       ...percentilesOf(oldest, now),
       ...gaugesOf(snapshot),
       lag_ms: Math.round(lagMs()),
+      stray_keys: strayKeys?.(snapshot) ?? 0,
     };
     // The times must increase even if the clock was set back.
     while ((this.#rows.at(-1)?.[0] ?? 0) >= sample.time_ms) this.#rows.pop();

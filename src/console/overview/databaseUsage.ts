@@ -19,12 +19,13 @@ function quotaStateOf(refusingRatio = 0): 'full' | 'nearly full' | undefined {
 }
 
 function usageOf(nodes: Nodes, database: number) {
-  const parts = nodes.map(({ node, keyspace_share, quota_usage, databases }) => {
+  const parts = nodes.map(({ node, keyspace_share, stray_keys, quota_usage, databases }) => {
     const part = databases.find((it) => it.database === database) ?? UNUSED;
     // Under `volatile`, this leaves out the keys with a TTL, which are evicted instead.
     const refusingRatio = quota_usage.find((it) => it.database === database)?.ratio;
     const ratio = refusingRatio ?? part.bytes / part.quota_bytes;
-    return { ...part, node, keyspace_share, ratio, state: quotaStateOf(refusingRatio) };
+    const held = { keyspace_share, stray_keys: stray_keys?.[database] };
+    return { ...part, ...held, node, ratio, state: quotaStateOf(refusingRatio) };
   });
   const sum = (field: 'keys' | 'bytes' | 'evicted' | 'refused'): number =>
     sumOf(parts, (part) => part[field]);

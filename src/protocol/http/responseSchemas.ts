@@ -349,6 +349,10 @@ export const History = byNode({
     // Null without a data directory.
     ...fields(number.nullable(), 'log_bytes disk_size_bytes disk_free_bytes'),
     ...fields(number, 'keys keyspace_share clients peer_links lag_ms'),
+    stray_keys: number
+      .nullable()
+      .optional()
+      .describe('The `keys` outside that share, around a migration.'),
   }).describe('The oldest first. Operations are per second.'),
 });
 
@@ -429,6 +433,7 @@ export const Clients = byNode({
 
 export const Databases = byNode({
   keyspace_share: number.describe('The share of all partitions that the node holds, up to 1.'),
+  stray_keys: z.array(int).optional().describe('By database, the keys outside that share.'),
   unsharded: z.array(int).describe('The databases of which an owner holds every key.'),
   durable: z.array(int).describe('The databases that lose no acknowledged write.'),
   quota_usage: listOf({ database: int, ratio: number }).describe(

@@ -389,6 +389,19 @@ describe('cluster status', () => {
     ]);
   });
 
+  test('labels a decommissioned node as leaving until its removal, and never as joining', () => {
+    const own = { keys: 0, memoryBytes: 0, uptimeMs: 0, isDecommissioned: true };
+    const stats = new Map<string, NodeStats>([
+      ['c', { ...own, leaveWaitsFor: 'a to get its writes' }],
+      ['d', { ...own, cluster: '' }],
+    ]);
+    const views = [...all, memberView('d'), memberView('e')];
+    const { nodes } = statusDocument(sourcesOf(three, views, { stats, unresponsive: ['e'] }));
+    expect(nodes.slice(2).map(({ role }) => role)).toEqual(['leaving', 'none', 'none']);
+    const { issues } = statusDocument(sourcesOf(three, views, { stats })).health;
+    expect(issues).toEqual(['c is leaving, and waits for a to get its writes']);
+  });
+
   test('reports replication lag', () => {
     const own = { keys: 0, memoryBytes: 0, uptimeMs: 0, lags: [{ id: 'c', ageMs: 6_000 }] };
     const stats = new Map([['b', own]]);
