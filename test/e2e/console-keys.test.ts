@@ -459,7 +459,7 @@ describe('in a database of its own', () => {
     await tab.see('[5]> STRLEN keep:b(integer) 1');
   });
 
-  it('edits an element while others change, renames it with its expiry, and replaces none', async () => {
+  it('renames a field with its expiry while others change, and replaces none', async () => {
     await own.call('HSET', 'cart', 'a', 1, 'b', 2);
     await own.call('HPEXPIREAT', 'cart', 2e12, 'FIELDS', 1, 'a');
     await open('key=cart&member=a');
@@ -510,7 +510,7 @@ describe('in a database of its own', () => {
     await tab.page.keyboard.press('Escape');
   });
 
-  it('follows the value and the TTL of the open key, and removes a TTL only on request', async () => {
+  it('follows the value and TTL of a key, and removes a TTL only on request', async () => {
     await own.set('live', 'before', { ttl: '50m' });
     await open('key=live');
     const first = await selected()

@@ -4,11 +4,10 @@ import { systemClock } from '../../base/clock.js';
 import { DATABASES } from '../../base/databases.js';
 import { systemTimers } from '../../base/timers.js';
 import type { StatusNode } from '../../protocol/http/clusterDocuments.js';
-import { partialRestoreMessage } from '../../protocol/http/partialRestore.js';
 import { NODES_PATH } from '../api/clusterPaths.js';
-import { ApiError, postJson, request, requestJson } from '../api/http.js';
+import { postJson, request, requestJson } from '../api/http.js';
 import { UserContext } from '../api/permissions.js';
-import { formatBytes, formatCount, plural } from '../format.js';
+import { formatBytes } from '../format.js';
 import { Action } from '../ui/action.tsx';
 import { Field, textOf } from '../ui/form.tsx';
 import type { Outcome } from '../ui/outcomes.tsx';
@@ -19,10 +18,6 @@ const RAISE_VERSION_PATH = '/cache/cluster/raise-version';
 const REPLICAS_PATH = '/cache/cluster/replicas';
 const UNSHARD_PATH = '/cache/cluster/unshard';
 const BACKUP_PATH = '/cache/backup';
-const RESTORE_PATH = '/cache/restore';
-const RESTORE_AGAIN = 'restore the same file again, here or with orlop restore.';
-/** A lost connection, the listener's limit on the duration of a request, and a proxy's errors. */
-const NO_RESPONSE_STATUSES = [0, 408, 502, 504];
 /** Time for the browser to start a download, after which the data may be released. */
 const DOWNLOAD_START_MS = 60_000;
 
@@ -207,44 +202,6 @@ export function Backup() {
         The file has all keys of the cluster. The browser holds it until it is complete, so for more
         than a few gigabytes, run <code>orlop backup</code>.
       </p>
-    </Action>
-  );
-}
-
-async function uploadBackup(form: FormData): Promise<string> {
-  type Counts = Record<'items' | 'restored' | 'older' | 'expired' | 'refused', number>;
-  const path = form.has('merge') ? `${RESTORE_PATH}?merge` : RESTORE_PATH;
-  const body = form.get('file') as File;
-  const options = { method: 'POST', body, isTransfer: true };
-  const counts = await requestJson<Counts>(path, options).catch((error: unknown) => {
-    // Any response of the node itself says whether the restore is partial.
-    if (error instanceof ApiError && !NO_RESPONSE_STATUSES.includes(error.status)) throw error;
-    throw new ApiError(0, partialRestoreMessage('The node did not respond', 0, RESTORE_AGAIN));
-  });
-  const skipped = (['older', 'expired', 'refused'] as const)
-    .filter((reason) => counts[reason] > 0)
-    .map((reason) => `, ${formatCount(counts[reason])} ${reason}`);
-  const restored = `${formatCount(counts.restored)} of ${plural(counts.items, 'item')}`;
-  return `Restored ${restored}${skipped.join('')}.`;
-}
-
-export function Restore() {
-  return (
-    <Action
-      button="Restore"
-      variant="danger"
-      title="Restore a backup"
-      needs={['POST', RESTORE_PATH]}
-      run={uploadBackup}
-    >
-      <p>
-        The items of the file overwrite the keys with the same names in the whole cluster. Other
-        keys stay.
-      </p>
-      <Field label="Backup file, not compressed" name="file" type="file" required />
-      <label className="row">
-        <input type="checkbox" name="merge" /> Merge: keep keys that are newer than the backup
-      </label>
     </Action>
   );
 }

@@ -24,12 +24,12 @@ import {
   NodeActions,
   RaiseVersion,
   Rebalance,
-  Restore,
   SetCopies,
   Unshard,
 } from './actions.tsx';
 import { MigrationCard, RangesCard, usePartitioning } from './ownership.tsx';
 import { RemotesCard } from './remotes.tsx';
+import { Restore } from './restore.tsx';
 import { Ring } from './ring.tsx';
 
 const POLL_MS = 2000;

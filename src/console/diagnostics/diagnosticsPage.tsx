@@ -21,6 +21,7 @@ import { useStore } from '../store.js';
 import { Badge, Page, type Tone } from '../ui/layout.tsx';
 import { Permitted } from '../ui/states.tsx';
 import type { Column } from '../ui/table.tsx';
+import { HitRatioCard, PREFIXES_PATH } from './hitRatio.tsx';
 import { LiveRequestsCard } from './liveRequests.tsx';
 import { Report, type ReportSpec } from './report.tsx';
 
@@ -196,7 +197,23 @@ const LIVE_REQUESTS = {
   content: <LiveRequestsCard />,
 };
 
-const TABS = [HOT_KEYS, LARGE_KEYS, SLOW_REQUESTS, LIVE_REQUESTS, CLIENTS, PEER_LINKS, LOGS];
+const HIT_RATIO = {
+  path: PREFIXES_PATH,
+  name: 'prefixes',
+  title: 'Hit ratio',
+  content: <HitRatioCard />,
+};
+
+const TABS = [
+  HOT_KEYS,
+  LARGE_KEYS,
+  HIT_RATIO,
+  SLOW_REQUESTS,
+  LIVE_REQUESTS,
+  CLIENTS,
+  PEER_LINKS,
+  LOGS,
+];
 
 export function DiagnosticsPage() {
   const { tab } = useStore(route);

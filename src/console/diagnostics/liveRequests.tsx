@@ -4,13 +4,15 @@ import { DATABASE_NUMBERS } from '../../base/databases.js';
 import { systemRandom } from '../../base/random.js';
 import { inOrder, livePath, POLL_MS, quotedWords, skippedIn } from '../../prompt/liveRequests.js';
 import type { LiveRequests } from '../../protocol/http/diagnostics.js';
+import { HIDDEN_KEYS_NOTE } from '../../protocol/http/omissions.js';
 import { requestJson } from '../api/http.js';
+import { useDenial } from '../api/permissions.js';
 import { type Loader, useResource } from '../api/resource.js';
 import { formatTime, plural, printable } from '../format.js';
 import { Button } from '../ui/button.tsx';
 import { Filter, Select } from '../ui/form.tsx';
 import { Card } from '../ui/layout.tsx';
-import { Loaded, Unreachable } from '../ui/states.tsx';
+import { Loaded, Notice, Unreachable } from '../ui/states.tsx';
 import { type Column, Table } from '../ui/table.tsx';
 
 const KEPT_ROWS = 1000;
@@ -53,6 +55,7 @@ export function LiveRequestsCard() {
   const filter = { prefix, client, ...(database !== ALL && { database }) };
   const feed = useFeed(livePath({ id: VIEWER_ID, ...filter }), isPaused);
   const { rows = [], skipped, unreachable } = feed.data ?? {};
+  const mayRead = useDenial()('GET', '/v1/keys/') === undefined;
   const emptyText = isPaused ? 'Paused' : 'Waiting for requests';
   const extent = skipped ? `A sample that skips ${plural(skipped, 'request')}` : 'As they arrive';
   const controls = (
@@ -73,6 +76,7 @@ export function LiveRequestsCard() {
     <Card title="Live requests" subtitle={`${extent}, the newest first`} actions={controls}>
       <Loaded resource={feed}>
         <Unreachable nodes={unreachable} />
+        {!mayRead && <Notice tone="warn">{HIDDEN_KEYS_NOTE}</Notice>}
         <Table label="live requests" columns={COLUMNS} rows={rows} emptyText={emptyText} />
       </Loaded>
     </Card>

@@ -1,12 +1,13 @@
 /** A table of one diagnostic route, with the rows of all nodes and filters for them. */
 import { useState } from 'react';
 import type { ByNode, Diagnostics } from '../../protocol/http/diagnostics.js';
+import { HIDDEN_KEYS_NOTE } from '../../protocol/http/omissions.js';
 import { useJson } from '../api/resource.js';
 import { useParameter } from '../route.js';
 import { Button } from '../ui/button.tsx';
 import { Filter, NodeSelect } from '../ui/form.tsx';
 import { Card } from '../ui/layout.tsx';
-import { Loaded, Unreachable } from '../ui/states.tsx';
+import { Loaded, Notice, Unreachable } from '../ui/states.tsx';
 import { type Column, Table } from '../ui/table.tsx';
 
 const POLL_MS = 5000;
@@ -42,7 +43,9 @@ export function Report<Name extends keyof Diagnostics, Row>(spec: ReportSpec<Nam
     .flatMap((one) => spec.rowsOf(one).map((row) => ({ ...row, node: one.node })))
     .sort((a, b) => rankOf(b) - rankOf(a));
   const rows = ranked.filter((row) => filter === '' || matches(row, filter));
-  const emptyText = filter === '' ? spec.emptyText : 'Nothing matches the filter';
+  const hasHidden = nodes.some((one) => 'hidden' in one && Boolean(one.hidden));
+  const unfilteredText = hasHidden ? 'No key that you may read' : spec.emptyText;
+  const emptyText = filter === '' ? unfilteredText : 'Nothing matches the filter';
   const subtitle = report.data && spec.describe(nodes, ranked.length);
   const controls = (
     <>
@@ -59,6 +62,7 @@ export function Report<Name extends keyof Diagnostics, Row>(spec: ReportSpec<Nam
     <Card title={title} subtitle={subtitle} actions={controls}>
       <Loaded resource={report}>
         <Unreachable nodes={report.data?.unreachable} />
+        {hasHidden && <Notice tone="warn">{HIDDEN_KEYS_NOTE}</Notice>}
         <Table label={title.toLowerCase()} columns={columns} rows={rows} emptyText={emptyText} />
       </Loaded>
     </Card>

@@ -61,6 +61,13 @@ function Branch({ prefix, onClear }: { prefix: string; onClear: () => void }) {
   );
 }
 
+function filterOf(parameters: URLSearchParams): Pick<Search, 'type' | 'prefix'> {
+  return {
+    type: KEY_TYPES.find((type) => type === parameters.get('type')),
+    prefix: parameters.get('prefix') ?? undefined,
+  };
+}
+
 interface SearchPanelProps {
   readonly database: number;
   /** A new value starts the search again. */
@@ -79,12 +86,7 @@ export function SearchPanel(props: SearchPanelProps) {
   useEffect(() => setText(searched.text), [searched.text]);
   const view = optionOf(VIEWS, parameters.get('view'));
   const separator = optionOf(SEPARATORS, parameters.get('separator'));
-  const search: Search = {
-    database,
-    pattern: searched.pattern,
-    type: KEY_TYPES.find((type) => type === parameters.get('type')),
-    prefix: parameters.get('prefix') ?? undefined,
-  };
+  const search = { database, pattern: searched.pattern, ...filterOf(parameters) };
   const show = (next: View, changes: ParameterChanges = {}): void => {
     setParameters({ view: next === 'List' ? undefined : next, prefix: undefined, ...changes });
     onRefresh();
