@@ -99,6 +99,8 @@ let positionsEnd: u64 = 0;
 let chainStart: u64 = 0;
 let prefetchedEnd: u32 = 0;
 let isOneDatabase: bool = false;
+/** Whether only the chains with keys of the database are visited. Leases do not count as such. */
+let usesIndex: bool = false;
 let database: u32 = 0;
 /** The chains visited, and the value of `indexReads` at the start. */
 let chains: u32 = 0;
@@ -189,7 +191,7 @@ function listChains(wanted: u32): u32 {
 
 /** Moves past the chains that have no key of the scan's database. False at the end of the table. */
 function seekChain(): bool {
-  const next = isOneDatabase ? nextChainOf(database, bucket) : bucket;
+  const next = usesIndex ? nextChainOf(database, bucket) : bucket;
   if (next != bucket) position = chainStart = firstPositionOf(next);
   bucket = next;
   return bucket < tableBuckets;
@@ -201,7 +203,7 @@ function visitChain(): bool {
   const keysBefore = listedKeys;
   chains++;
   if (!scanChain(chainStart)) return false;
-  if (isOneDatabase && listedKeys == keysBefore) pruneDatabases(tableAt + bucket * BUCKET_BYTES);
+  if (usesIndex && listedKeys == keysBefore) pruneDatabases(tableAt + bucket * BUCKET_BYTES);
   chainStart = position;
   bucket++;
   return true;
@@ -221,6 +223,7 @@ function begin(requestFlags: u32, at: u32, length: u32, typeMask: u32, cursor: u
   bucket = u32((cursor * tableBuckets) >> POSITION_BITS);
   chainStart = firstPositionOf(bucket);
   isOneDatabase = !lists(FLAG_PEEK) || lists(FLAG_WITH_EXPIRY);
+  usesIndex = isOneDatabase && !lists(FLAG_WITH_LEASES);
   database = databaseOf(at, length);
   prefetchedEnd = chains = 0;
   firstIndexRead = indexReads;
@@ -246,7 +249,7 @@ function prefetchItems(): void {
   const end = tableAt + prefetchedEnd * BUCKET_BYTES;
   let loaded: u64 = 0;
   for (let home = tableAt + bucket * BUCKET_BYTES; home < end; home += BUCKET_BYTES) {
-    if (isOneDatabase && !hasDatabase(home, database)) continue;
+    if (usesIndex && !hasDatabase(home, database)) continue;
     for (let bits = changedIn(home, scanTime, maxAge); bits != 0; bits &= bits - 1) {
       const item = peekItem(home + ctz(bits) * ENTRY_BYTES);
       loaded += load<u64>(item) + load<u64>(item + stride) + load<u64>(item + 2 * stride);

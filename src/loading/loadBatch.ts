@@ -12,22 +12,24 @@ import { mapKeyOf } from '../protocol/mapKey.js';
 import type { CacheAsideDeps, Load } from './cacheAside.js';
 import type { EntryControls, LoadContext } from './loadContext.js';
 
+type AnyKey = Key | number | bigint;
+
 /** The second argument of the loader of `getOrSetMany`. It may be destructured. */
-export interface BatchLoadContext<K> {
+export interface BatchLoadContext {
   /** Aborts at the `hardTimeout`. */
   readonly signal: AbortSignal;
   /** Decides how the value of one of the keys is stored. Throws for any other key. */
-  readonly entry: (key: K) => EntryControls;
+  readonly entry: (key: AnyKey) => EntryControls;
 }
 
-/** The values by key. Nothing is stored for a key that is left out. */
-export type LoadedValues<K, T> = ReadonlyMap<K, T> | { readonly [key: string]: T };
+/** The values by key, where 7 and '7' are one key. Nothing is stored for a key that is left out. */
+export type LoadedValues<T> = ReadonlyMap<AnyKey, T> | { readonly [key: string]: T };
 
 /** Computes the missing values of a `getOrSetMany`. */
 export type BatchLoader<K = Key, T = unknown> = (
   keys: K[],
-  context: BatchLoadContext<K>,
-) => LoadedValues<K, T> | PromiseLike<LoadedValues<K, T>>;
+  context: BatchLoadContext,
+) => LoadedValues<T> | PromiseLike<LoadedValues<T>>;
 
 interface Wanted<K> {
   readonly key: K;
@@ -110,7 +112,7 @@ export class LoadBatch<K> {
 function contextOf<K>(
   wanted: readonly Wanted<K>[],
   byId: ReadonlyMap<string, Wanted<K>>,
-): BatchLoadContext<K> {
+): BatchLoadContext {
   return {
     /** The first key is the first to time out. */
     get signal() {

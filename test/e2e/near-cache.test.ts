@@ -97,12 +97,40 @@ describe('a near cache', () => {
     }
   });
 
-  it('notices an invalidated tag outside its prefix', async () => {
+  it('of a namespace sees the writes of its own database, through any view', async () => {
+    const client = open({ nearCache: undefined });
+    const items = client.namespace('item', { database: 4, nearCache: true });
+    const writers = [client, other].map((it) => it.namespace('item', { database: 4 }));
+    const watcher = client.watch('item:');
+    await watcher.ready;
+    for (const writer of writers) {
+      await items.set(1, 'old');
+      await vi.waitFor(async () => {
+        const { hits } = { ...items.nearCache };
+        await items.get(1);
+        expect(items.nearCache?.hits).not.toBe(hits);
+      }, LIMIT);
+      await writer.set(1, 'new');
+      if (writer === writers[0]) expect(await items.get(1)).toBe('new');
+      else await expect.poll(() => items.get(1), LIMIT).toBe('new');
+    }
+    await using direct = connect(server.url, { token: keyOf('admin'), database: 4 });
+    await direct.clear();
+    await expect.poll(() => items.get(1), LIMIT).toBeUndefined();
+    await other.set('item:2', 'in database 0');
+    expect((await watcher.next()).value).toMatchObject({ type: 'set', key: 'item:2' });
+    expect([client.nearCache, typeof client.session?.token]).toEqual([undefined, 'string']);
+  });
+
+  it('holds the token of a tag outside its prefix, and notices its invalidation', async () => {
     const client = open({ nearCache: { prefix: 'page:' } });
     await other.set('page:1', 1, { tags: ['pages'] });
     expect(await cached(client, () => client.get('page:1'))).toBe(1);
+    const { hits = 0, items } = { ...client.nearCache };
+    await client.get('page:1');
+    expect([client.nearCache?.hits, items]).toEqual([hits + 1, 2]);
     await other.invalidateTags(['pages']);
-    await expect.poll(() => client.get('page:1')).toBeUndefined();
+    await expect.poll(() => client.get('page:1'), LIMIT).toBeUndefined();
   });
 
   it('sees the value that its own getOrSet has put in place of an invalidated one', async () => {

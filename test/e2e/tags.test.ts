@@ -1,18 +1,20 @@
-/** Tags on three node processes with two copies of each key. */
+/** Tags and namespaces on three node processes with two copies of each key. */
 import { randomUUID } from 'node:crypto';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { type Client, connect } from '../../src/client/index.js';
+import { type Client, connect, type Loader, type Namespace } from '../../src/client/index.js';
 import type { StatsDocument } from '../../src/metrics/stats.js';
 import { PackedValue } from '../../src/protocol/value.js';
 import { TYPE_TAGGED } from '../../src/protocol/wire.js';
 import { RespClient } from '../support/respClient.js';
+import { effort, seed } from '../support/seed.js';
 import { byTier, VARIANT } from '../support/tier.js';
 import { waitFor } from '../support/waitFor.js';
 import { ADAPTERS } from './conformance/adapters.js';
 import { portOf } from './conformance/secureCluster.js';
 import { orlop } from './support/cli.js';
 import { NO_FAULTS } from './support/cluster.js';
+import { runInvalidationWorkload } from './support/invalidationWorkload.js';
 import { keyOf, SecretFolder, usersFile } from './support/security.js';
 import { RPC_PORT_FLAGS, startServer } from './support/server.js';
 import { TestCluster } from './support/testCluster.js';
@@ -121,6 +123,15 @@ describe('set', () => {
     expect(await cluster.get(0, 'untagged')).toBe('1');
   });
 
+  it('has a form for many entries', async () => {
+    const keys = ['many:1', 'many:2'];
+    const entries = keys.map((key) => [key, { key }] as const);
+    expect(await client.setMany(entries, { tags: ['many'], ttl: '1h' })).toBe(2);
+    expect(await other.getMany(keys)).toEqual(keys.map((key) => ({ key })));
+    await client.invalidateTags(['many']);
+    expect(await other.getMany(keys)).toEqual([undefined, undefined]);
+  });
+
   it('agrees on one token when clients create a tag at once', async () => {
     const keys = Array.from({ length: 50 }, (_, n) => `race:${n}`);
     const options = { tags: ['new'], level: 'all' } as const;
@@ -225,10 +236,89 @@ describe('getOrSet', () => {
     expect([await first, await second, await client.get('during')]).toEqual(['old', 'new', 'new']);
   });
 
+  it('loads once if the loader adds a new tag', async () => {
+    let loads = 0;
+    const load: Loader<number> = ({ addTags }) => {
+      addTags(['added']);
+      return ++loads;
+    };
+    const read = (): Promise<number> => client.getOrSet('adds', load);
+    expect([await read(), await read()]).toEqual([1, 1]);
+    await client.invalidateTags(['added']);
+    expect([await read(), await read()]).toEqual([2, 2]);
+  });
+
+  it('serves no invalidated value while several clients load and invalidate', async () => {
+    await using third = connect(cluster.at(2).url, OPTIONS);
+    const calls = effort * byTier({ ci: 60, nightly: 2000 });
+    const result = await runInvalidationWorkload([client, other, third], 'rows', seed, calls);
+    expect(result.violations).toEqual([]);
+    expect(Math.min(result.hits, result.loads)).toBeGreaterThan(calls / 4);
+  });
+
   it('replaces a value that lacks its tags', async () => {
     await client.set('upgraded', 'plain');
     expect(await client.getOrSet('upgraded', () => 'tagged', { tags: ['u'] })).toBe('tagged');
     expect(await client.get('upgraded', { tags: ['u'] })).toBe('tagged');
+  });
+});
+
+describe('a namespace', () => {
+  const sorted = async (keys: AsyncIterable<string>): Promise<string[]> => {
+    const all = new Set<string>();
+    for await (const key of keys) all.add(key);
+    return [...all].sort();
+  };
+
+  it('adds its prefix, database, serializer and TTL to every call', async () => {
+    const carts = client.namespace('cart', { ttl: '1h', database: 2, serializer: 'json' });
+    await carts.set(1, [1]);
+    await carts.setWithMeta('2', [2], {});
+    await carts.setMany([[Buffer.from('3'), [3]]]);
+    await carts.getOrSet(4n, () => [4]);
+    await carts.getOrSetMany([5], () => ({ 5: [5] }));
+    await carts.incr(6);
+    await carts.set(7, [7], { ttl: 'never' });
+    await carts.namespace('old').set(8, [8], { tags: ['cart'] });
+    await using direct = connect(cluster.at(1).url, { ...OPTIONS, database: 2 });
+    const keys = await sorted(direct.scan({ prefix: 'cart' }));
+    expect(keys).toEqual([1, 2, 3, 4, 5, 6, 7, 'old:8'].map((key) => `cart:${key}`));
+    const ttls = await Promise.all(keys.map((key) => direct.ttl(key)));
+    expect(ttls.map(Number.isFinite)).toEqual(keys.map((key) => key !== 'cart:7'));
+    expect(await direct.withSerializer('raw').get('cart:4')).toMatchObject({ encoding: 'json' });
+    expect(await carts.getMany([1, 'old:8', 9])).toEqual([[1], [8], undefined]);
+    expect(await sorted(client.scan({ prefix: 'cart' }))).toEqual([]);
+    await direct.invalidateTags(['cart']);
+    expect(await carts.has('old:8')).toBe(false);
+  });
+
+  it.each([0, 5])('scans and clears only its own keys in database %d', async (database) => {
+    const [pages, neighbor] = ['pag[e]', 'pag[e]s'].map((name) =>
+      client.namespace(name, { database }),
+    ) as [Namespace, Namespace];
+    const keys = Array.from({ length: 1200 }, (_, n) => `é${n}`);
+    await pages.setMany(keys.map((key) => [key, 1]));
+    await neighbor.set('é1', 1);
+    expect(await sorted(pages.scan())).toEqual(keys.toSorted());
+    expect(await sorted(pages.scan({ match: '*11[0-1]0' }))).toEqual(['é1100', 'é1110']);
+    expect(await sorted(pages.scan({ prefix: 'é119', match: '*7' }))).toEqual(['é1197']);
+    await pages.clear();
+    expect([await sorted(pages.scan()), await neighbor.get('é1')]).toEqual([[], 1]);
+  });
+
+  it('refuses a key or an option that is a mistake', async () => {
+    const users = client.namespace('user');
+    for (const key of [undefined, null, '', Number.NaN, 1.5, {}] as never[]) {
+      await expect(users.get(key)).rejects.toMatchObject(INVALID);
+      await expect(users.getOrSet(key, () => 1)).rejects.toMatchObject(INVALID);
+      await expect(users.delMany([key])).rejects.toMatchObject(INVALID);
+    }
+    await expect(users.clear({ all: true } as never)).rejects.toMatchObject(INVALID);
+    for (const name of ['', 'user:', 7 as never])
+      expect(() => client.namespace(name)).toThrow('a namespace needs a name');
+    const bad = [{ ttl: 0 }, { database: 16 }, { level: 'two' }, { nearCache: 1 }, { prefix: 'a' }];
+    for (const options of bad as object[])
+      expect(() => client.namespace('user', options)).toThrow(expect.objectContaining(INVALID));
   });
 });
 
@@ -268,7 +358,7 @@ it.each(ADAPTERS.slice(1))('is refused, listed and invalidated over $name', asyn
 });
 
 it('keeps valid entries valid and others invalid through backup and restore', async () => {
-  await client.clear();
+  await client.clear({ all: true });
   await client.set('kept', 1, { tags: ['kept'] });
   await client.set('dropped', 1, { tags: ['dropped'] });
   await client.invalidateTags(['dropped']);

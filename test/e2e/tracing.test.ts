@@ -1,15 +1,21 @@
 /** The tracing channels of the client, and their spans in the OpenTelemetry SDK. */
 import { tracingChannel } from 'node:diagnostics_channel';
 import { inspect } from 'node:util';
-import { SpanKind, SpanStatusCode, trace } from '@opentelemetry/api';
+import { type Meter, SpanKind, SpanStatusCode, trace } from '@opentelemetry/api';
 import {
   InMemorySpanExporter,
   NodeTracerProvider,
   SimpleSpanProcessor,
 } from '@opentelemetry/sdk-trace-node';
+import promClient from 'prom-client';
 import { afterAll, afterEach, beforeAll, expect, it, onTestFinished } from 'vitest';
 import { type InstrumentOptions, instrument } from '../../src/adapters/openTelemetry.js';
-import { type Client, connect } from '../../src/client/index.js';
+import {
+  type Client,
+  connect,
+  exportToOpenTelemetry,
+  exportToPrometheus,
+} from '../../src/client/index.js';
 import { startServer, type TestServer } from './support/server.js';
 
 const exporter = new InMemorySpanExporter();
@@ -157,4 +163,42 @@ it('publishes no value, also to a subscriber of only the last event', async () =
   asyncEnd.unsubscribe(record);
   expect(messages).toMatchObject([{ operation: 'SET', key: 'key' }, { operation: 'GET' }]);
   expect(inspect(messages, { depth: null })).not.toContain('secret');
+});
+
+it('counts for each namespace, and exports the counts', async () => {
+  await using own = connect(server.url, { timeoutMs: 60_000 });
+  const registry = new promClient.Registry();
+  exportToPrometheus(own, promClient, registry);
+  const observed: string[] = [];
+  const callbacks: (() => unknown)[] = [];
+  const meter: Pick<Meter, 'createObservableCounter'> = {
+    createObservableCounter: (name) => ({
+      addCallback: (callback) => {
+        const observe = (value: number, labels = {}): void =>
+          void observed.push(`${name} ${Object.values(labels)} ${value}`);
+        callbacks.push(() => callback({ observe }));
+      },
+      removeCallback: () => {},
+    }),
+  };
+  exportToOpenTelemetry(own, meter);
+  const books = own.namespace('book');
+  await books.getOrSet(1, () => 'text');
+  await books.getOrSet(2, () => Promise.reject(new Error('down'))).catch(() => {});
+  await own.namespace('book').getMany([1, 2]);
+  await books.incr(1).catch(() => {});
+  await own.get('book:1');
+  expect(books.stats).toMatchObject({ hits: 1, misses: 3, loads: 2, loadErrors: 1, errors: 1 });
+  // A second collection must not add the counts again.
+  await registry.metrics();
+  expect((await registry.metrics()).split('\n')).toEqual(
+    expect.arrayContaining([
+      'orlop_client_reads_total{namespace="",result="hit"} 1',
+      'orlop_client_reads_total{namespace="book",result="miss"} 3',
+      'orlop_client_loads_total{namespace="book",result="error"} 1',
+      'orlop_client_errors_total{namespace="book"} 1',
+    ]),
+  );
+  for (const callback of callbacks) callback();
+  expect(observed).toEqual(expect.arrayContaining(['orlop.client.reads book,miss 3']));
 });

@@ -561,10 +561,10 @@ export class Dispatcher {
   /** How long a request waits for a master, if its deadline allows. */
   #maxWaitMs({ session, opcode, key }: KeyRequest): number {
     const { view, progress, failover } = this.#deps;
-    // `getOrSet` can call its loader without these.
+    // `getOrSet` can call its loader without these. A master that is only silent may be busy.
     if (opcode === OP_LEASE || opcode === OP_FILL) {
       const master = view.masterOf(key);
-      if (!master || lacksMaster(view, progress, key) || !failover.maySendTo(master)) return 0;
+      if (!master || lacksMaster(view, progress, key) || failover.isDown(master)) return 0;
     }
     if (view.isInMinority && isCutOff(view)) return MINORITY_WAIT_MS;
     return session.routesToMaster ? REDIS_WAIT_MS : Number.POSITIVE_INFINITY;

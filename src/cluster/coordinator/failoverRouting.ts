@@ -86,6 +86,10 @@ export class FailoverRouting {
     return hasSuccessor ? 'wait' : { members: [] };
   }
 
+  isDown(member: Member): boolean {
+    return this.#deps.health.stateOf(member) === 'down';
+  }
+
   maySendTo(target: Member): boolean {
     const state = this.#deps.health.stateOf(target);
     return state === 'up' || state === 'indirect';

@@ -1,8 +1,14 @@
 /** `getOrSet` against the core, with a manual clock. Watches get no response, so waiters poll. */
 import { randomBytes } from 'node:crypto';
-import { describe, expect, test } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import type { Client } from '../../../src/client/client.js';
-import type { GetOrSetOptions, Loader } from '../../../src/client/index.js';
+import type {
+  BatchLoader,
+  GetOrSetOptions,
+  LoadContext,
+  Loader,
+  Ttl,
+} from '../../../src/client/index.js';
 import { isWatch } from '../../../src/protocol/commands.js';
 import { STATUS } from '../../../src/protocol/status.js';
 import { OP_HELLO, REQUEST_OPCODE_AT } from '../../../src/protocol/wire.js';
@@ -88,9 +94,11 @@ class Fleet {
   async start(options?: GetOrSetOptions, client = this.connect()) {
     const loader = { calls: 0, resolve(_value: unknown): void {}, reject(_error: Error): void {} };
     const signals: AbortSignal[] = [];
-    const load: Loader = ({ signal }) =>
+    const contexts: LoadContext[] = [];
+    const load: Loader = (context) =>
       new Promise((resolve, reject) => {
-        signals.push(signal);
+        contexts.push(context);
+        signals.push(context.signal);
         Object.assign(loader, { calls: loader.calls + 1, resolve, reject });
       });
     const result = track(client.getOrSet(KEY, load, options));
@@ -100,7 +108,7 @@ class Fleet {
       else loader.resolve(outcome);
       return this.settle();
     };
-    return { client, loader, signals, result, end };
+    return { client, loader, signals, contexts, result, end };
   }
 }
 
@@ -253,6 +261,14 @@ describe('among several clients', () => {
     await fleet.settle();
     await end('old');
     expect([result.value, fleet.rig.get(KEY)]).toEqual(['old', undefined]);
+  });
+
+  test('the clear of its namespace voids the result', async () => {
+    const fleet = new Fleet();
+    const { end } = await fleet.start();
+    await resultOf(fleet, fleet.connect().namespace('user').clear());
+    await end('old');
+    expect(fleet.rig.get(KEY)).toBeUndefined();
   });
 
   test.each([
@@ -645,5 +661,207 @@ describe('a stale value', () => {
     await fleet.wait(3);
     await second.end(FAILURE);
     expect([first.result.value, second.result.error]).toEqual(['old', FAILURE]);
+  });
+});
+
+/** Settles the fleet, and returns the result of `call`. */
+async function resultOf<T>(fleet: Fleet, call: Promise<T>): Promise<T> {
+  const result = track(call);
+  await fleet.settle();
+  expect(result.state).not.toBe('pending');
+  return call;
+}
+
+describe('the loader', () => {
+  test('gives the same value on a miss as on a hit', async () => {
+    const fleet = new Fleet();
+    const client = fleet.connect();
+    const load = () => ({ link: new URL('http://a/'), zero: -0 });
+    const read = () => resultOf(fleet, client.getOrSet(KEY, load));
+    expect([await read(), await read()]).toStrictEqual(
+      Array(2).fill({ link: 'http://a/', zero: 0 }),
+    );
+  });
+
+  test('costs no signal, and no timer of its own, if it succeeds', async () => {
+    const fleet = new Fleet();
+    const client = fleet.connect();
+    const load = (key: string) =>
+      resultOf(
+        fleet,
+        client.getOrSet(key, () => key),
+      );
+    await load('first');
+    const { timers } = fleet.env.runtime;
+    const spies = [vi.spyOn(timers, 'after'), vi.spyOn(timers, 'every')];
+    spies.push(vi.spyOn(globalThis, 'AbortController') as never);
+    onTestFinished(() => void vi.restoreAllMocks());
+    expect([await load('second'), await load('second')]).toEqual(['second', 'second']);
+    expect(spies.map(({ mock }) => mock.calls.length)).toEqual([0, 0, 0]);
+  });
+
+  test.each<[Ttl | Date, number | undefined]>([
+    ['30s', 35_000],
+    [new Date(START_MS + 2000), 7000],
+    ['never', undefined],
+  ])('sets the TTL %s, to which the stale period is added', async (ttl, ttlMs) => {
+    const fleet = new Fleet();
+    const { contexts, end } = await fleet.start({ ttl: '1h', staleIfError: '5s' });
+    contexts[0]?.setTtl(ttl);
+    await end(null);
+    expect(fleet.rig.meta(KEY).ttlMs).toBe(ttlMs);
+  });
+
+  test.each<[string, (context: LoadContext) => void]>([
+    ['skips', ({ skip }) => skip()],
+    ['sets a TTL of 0', ({ setTtl }) => setTtl(0)],
+  ])('that %s stores nothing, and leaves no stale value', async (_, decide) => {
+    const fleet = new Fleet();
+    const options = { ttl: '1s', staleIfError: '1m' };
+    await (await fleet.start(options)).end('old');
+    await fleet.wait(2);
+    for (const value of ['refreshed', 'missed']) {
+      const { contexts, end, result } = await fleet.start(options);
+      decide(contexts[0] as LoadContext);
+      await end(value);
+      expect([result.value, fleet.rig.get(KEY)]).toEqual([value, undefined]);
+    }
+  });
+
+  test.each<(context: LoadContext) => void>([
+    ({ setTtl }) => setTtl('soon'),
+    ({ addTags }) => addTags('tag' as never),
+    ({ addTags }) => addTags([undefined as never]),
+  ])('fails with an invalid decision: %s', async (decide) => {
+    const fleet = new Fleet();
+    const read = resultOf(fleet, fleet.connect().getOrSet(KEY, decide));
+    await expect(read).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' });
+  });
+
+  test('goes on for the others if its caller aborts', async () => {
+    const fleet = new Fleet();
+    const controller = new AbortController();
+    const first = await fleet.start({ signal: controller.signal });
+    const second = await fleet.start({}, first.client);
+    controller.abort(FAILURE);
+    await first.end('loaded');
+    expect([first.result.error, second.result.value]).toEqual([FAILURE, 'loaded']);
+  });
+
+  describe.each(['has a token', 'has none'])('adds a tag that %s', (state) => {
+    async function load(meanwhile: (client: Client) => Promise<unknown>) {
+      const fleet = new Fleet();
+      const other = fleet.connect();
+      if (state === 'has a token') await resultOf(fleet, other.snapshotTags(['t']));
+      await fleet.wait(1);
+      const { contexts, end } = await fleet.start();
+      await resultOf(fleet, meanwhile(other));
+      await fleet.wait(1);
+      contexts[0]?.addTags(['t']);
+      await end('old');
+      return { fleet, other, read: () => resultOf(fleet, other.get(KEY)) };
+    }
+
+    test('which a later invalidation reaches', async () => {
+      const { fleet, other, read } = await load((client) => client.snapshotTags(['t']));
+      expect(await read()).toBe('old');
+      await resultOf(fleet, other.invalidateTags(['t']));
+      expect(await read()).toBeUndefined();
+    });
+
+    test.each<[string, (client: Client) => Promise<unknown>]>([
+      ['invalidated', (client) => client.invalidateTags(['t'])],
+      ['deleted by its key', (client) => client.del('orlop:tag:t')],
+      [
+        'invalidated and used again',
+        (client) => client.invalidateTags(['t']).then(() => client.snapshotTags(['t'])),
+      ],
+    ])('which was %s during the load', async (_, meanwhile) => {
+      const { fleet, other, read } = await load(meanwhile);
+      expect(await read()).toBeUndefined();
+      // No time passes, so only a token from before the load lets this one be stored.
+      await resultOf(fleet, other.invalidateTags(['t']));
+      const { contexts, end } = await fleet.start();
+      contexts[0]?.addTags(['t']);
+      await end('new');
+      expect(await read()).toBe('new');
+    });
+  });
+});
+
+describe('getOrSetMany', () => {
+  const loaderOf = (prefix: string) =>
+    vi.fn((keys: string[]) => new Map(keys.map((key) => [key, prefix + key])));
+
+  test('loads the missing and the stale keys in one call', async () => {
+    const fleet = new Fleet();
+    const client = fleet.connect();
+    const options = { ttl: '1m', staleWhileRevalidate: '1m' };
+    void client.set('fresh', 'cached');
+    void client.set('stale', 'cached', { ttl: '1s' });
+    const load = loaderOf('new ');
+    const keys = ['a', 'fresh', 'stale', 'b', 'a'];
+    const values = await resultOf(fleet, client.getOrSetMany(keys, load, options));
+    expect(values).toEqual(['new a', 'cached', 'cached', 'new b', 'new a']);
+    expect(load.mock.calls.map(([given]) => given)).toEqual([['a', 'b', 'stale']]);
+    expect(fleet.rig.get('stale')).toBe('new stale');
+    expect(client.stats).toMatchObject({ hits: 1, misses: 3, stale: 1, loads: 1 });
+  });
+
+  test('lets the loader leave out keys, and decide for each', async () => {
+    const fleet = new Fleet();
+    const rows = fleet.connect().namespace('row', { ttl: '1m' });
+    const read = rows.getOrSetMany([1, 2, 3, 4], (_, { entry }) => {
+      entry(2).setTtl('5s');
+      entry(3).skip();
+      return { 1: 'one', 2: 'two', 3: 'three', 9: 'not asked for' };
+    });
+    expect(await resultOf(fleet, read)).toEqual(['one', 'two', 'three', undefined]);
+    const ttls = fleet.rig.scan().map((key) => [key, fleet.rig.meta(key).ttlMs]);
+    expect(Object.fromEntries(ttls)).toEqual({ 'row:1': 60_000, 'row:2': 5000 });
+  });
+
+  test.each([
+    ['stores', 'theirs', [['a']], 'theirs'],
+    ['fails', FAILURE, [['a'], [KEY]], `own ${KEY}`],
+  ])('waits for a key whose loader elsewhere %s', async (_, outcome, calls, value) => {
+    const fleet = new Fleet();
+    const holder = await fleet.start();
+    const load = loaderOf('own ');
+    const result = track(fleet.connect().getOrSetMany([KEY, 'a'], load));
+    await fleet.settle();
+    expect([result.state, fleet.rig.get('a')]).toEqual(['pending', 'own a']);
+    await holder.end(outcome);
+    await fleet.wait(2);
+    expect(result.value).toEqual([value, 'own a']);
+    expect(load.mock.calls.map(([given]) => given)).toEqual(calls);
+  });
+
+  test.each<[string, BatchLoader<string>]>([
+    ['the database is down', () => Promise.reject(FAILURE)],
+    ['must return a Map or an object', (keys) => keys as never],
+    ['one of the keys that the loader was given', (_, { entry }) => entry('c') as never],
+  ])('releases all leases if the loader fails: %s', async (message, load) => {
+    const fleet = new Fleet();
+    const client = fleet.connect();
+    await expect(resultOf(fleet, client.getOrSetMany(['a', 'b'], load))).rejects.toThrow(message);
+    const next = fleet.connect().getOrSetMany(['a', 'b'], loaderOf(''));
+    expect([await resultOf(fleet, next), client.stats.loadErrors]).toEqual([['a', 'b'], 1]);
+  });
+
+  test('aborts the signal of a loader that hangs', async () => {
+    const fleet = new Fleet();
+    let seen: AbortSignal | undefined;
+    const load: BatchLoader = (_, { signal }) => new Promise(() => (seen = signal));
+    const result = track(fleet.connect().getOrSetMany(['a', 'b'], load, { hardTimeout: '1s' }));
+    await fleet.wait(1);
+    expect([result.error, seen?.aborted]).toMatchObject([{ code: 'TIMEOUT' }, true]);
+  });
+
+  test('calls no loader for no keys, and refuses too many', async () => {
+    const [client, load] = [new Fleet().connect(), loaderOf('')];
+    expect(await client.getOrSetMany([], load)).toEqual([]);
+    await expect(client.getOrSetMany(Array(10_001).fill('k'), load)).rejects.toThrow('at most');
+    expect(load).not.toHaveBeenCalled();
   });
 });

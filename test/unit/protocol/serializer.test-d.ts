@@ -40,3 +40,26 @@ await typed.strong.txn({ onSuccess: [{ op: 'set', key: 'k', value: order }] });
 users.setMany([['k', { name: 'Ada' }]]);
 await typed.putSibling('k', undefined, '');
 await typed.getOrSet('k', async (): Promise<User | undefined> => undefined);
+
+// A value is typed as it is read back.
+interface Tree {
+  readonly at: Date;
+  readonly children: Tree[];
+}
+declare const tree: Tree;
+expectTypeOf(await client.getOrSet('k', async () => tree)).toEqualTypeOf<Tree>();
+expectTypeOf(await client.getOrSet('k', () => new URL(''))).toEqualTypeOf<string>();
+const row = await client.getOrSet('k', () => ({ links: [new URL('')], at: new Date() }));
+expectTypeOf(row).toEqualTypeOf<{ links: string[]; at: Date }>();
+const trees = client.namespace<Tree>('tree');
+expectTypeOf(await trees.get(7)).toEqualTypeOf<Tree | undefined>();
+const many = await trees.getOrSetMany([7], (ids) => new Map(ids.map((id) => [id + 1, tree])));
+expectTypeOf(many).toEqualTypeOf<(Tree | undefined)[]>();
+expectTypeOf(await client.namespace<URL>('link').get(7)).toEqualTypeOf<string | undefined>();
+const named = client.namespace('user', { serializer: protobuf(UserSchema) });
+expectTypeOf(await named.get(7)).toEqualTypeOf<User | undefined>();
+expectTypeOf(typed).toExtend<Client>();
+// @ts-expect-error: not a tree
+await trees.set(7, 'text');
+// @ts-expect-error: only a namespace takes numbers
+await client.get(7);

@@ -78,6 +78,20 @@ describe.each([1, 3])('with %i arenas', (arenas) => {
     expect(latency.buckets.reduce((a, b) => a + b, 0)).toBe(requests);
   });
 
+  test('the reads of a tag make no key hot', () => {
+    const harness = new PipelineHarness(arenas);
+    const reads = ['entry', 'orlop:tag:t'].map((key, id) => ({
+      ...get(id, key),
+      encoding: wire.TYPE_TAGGED,
+    }));
+    vi.spyOn(harness.recorder.hotKeys, 'trySkip').mockReturnValue(false);
+    vi.spyOn(harness.recorder.hotKeys, 'weigh').mockReturnValue(1);
+    vi.spyOn(harness.recorder.hotKeys, 'picks').mockReturnValue(true);
+    harness.pipeline.submit(harness.session(), frameOf(reads));
+    harness.timers.runUntilIdle();
+    expect(harness.recorder.hotKeys.rates().map(({ key }) => key)).toEqual(['entry']);
+  });
+
   test('frames of plain requests are counted and timed whole', () => {
     const harness = new PipelineHarness(arenas);
     vi.spyOn(harness.recorder.hotKeys, 'trySkip').mockReturnValue(true);

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { storedKey } from '../../../../src/base/databases.js';
-import { TYPE_SET } from '../../../../src/protocol/wire.js';
+import { TYPE_SET, TYPE_TAGGED } from '../../../../src/protocol/wire.js';
 import {
   SAMPLE_EVENT,
   type SampledRequest,
@@ -59,6 +59,20 @@ describeBuilds('the sample of keys', (open) => {
     expect(take().map(({ event }) => event)).toEqual(events.filter((event) => event !== undefined));
     const reads = Number(events[0] === HIT);
     expect([reader.takeCount('hits'), reader.takeCount('misses')]).toEqual([reads, reads]);
+  });
+
+  it('leaves out the reads of tags, and counts an invalid tagged entry as a miss', () => {
+    const rig = open();
+    rig.set('k', 'v');
+    rig.set('orlop:tag:t', 'token');
+    const { reader, take } = sample(rig);
+    const read = (key: string, flags = 0) => ({ op: OP.GET, key, flags, encoding: TYPE_TAGGED });
+    rig.run([read('k'), read('orlop:tag:t'), read('orlop:tag:absent')]);
+    expect([take().length, reader.takeCount('hits'), reader.takeCount('misses')]).toEqual([
+      1, 1, 0,
+    ]);
+    rig.run([read('k', FLAG.NO_VALUE)]);
+    expect([reader.takeCount('hits'), reader.takeCount('misses')]).toEqual([-1, 1]);
   });
 
   it.each([
