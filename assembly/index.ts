@@ -71,6 +71,7 @@ export {
   HEAD_NODE_BYTES, HEAD_CHUNK_ROOT, HEAD_NEXT_REMOVED, NODE_ENTRIES, NODE_LEVEL, NODE_FLAGS,
   NODE_HEADER_BYTES, NODE_DEAD, NODE_OF_LIST, DRAFT_BYTES,
 } from "./memory/treeNode";
+export { restartVersions } from "./eviction/versionRestart";
 export { highestVersion, versionOfClear } from "./memory/version";
 export { beginDurableBatch, endDurableBatch, setApplyingBatch } from "./table/consistentCut";
 export { BUCKET_DATABASES, GROUP_BUCKETS } from "./table/chainDatabases";

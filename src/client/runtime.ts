@@ -19,6 +19,8 @@ export interface Runtime extends BaseRuntime {
   /** Without it, values pass as they are stored, as a backup needs them. */
   readonly gzip?: Gzip;
   readonly createTracer?: (url: string) => Tracer;
+  /** For `orlop/testing`: changes when the node's clock jumps ahead of the monotonic one. */
+  readonly countTimeJumps?: () => number;
 }
 
 /** The settings and the platform of one client, which all of its parts get. */

@@ -269,6 +269,11 @@ export class Arena {
     return BigInt.asUintN(64, this.#core.functions.highestVersion());
   }
 
+  /** For a test node: see `assembly/eviction/versionRestart.ts`. */
+  restartVersions(): boolean {
+    return this.#core.functions.restartVersions() !== 0;
+  }
+
   /** See `Store.takeCheckpoint`. */
   takeCheckpoint(time: number): number {
     return this.#core.functions.takeCheckpoint(time) >>> 0;

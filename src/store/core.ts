@@ -105,6 +105,7 @@ export interface CoreFunctions {
   versionOfClear(retries: number): bigint;
   /** As a signed 64-bit integer. */
   highestVersion(): bigint;
+  restartVersions(): number;
   splitFormat(frameBytes: number): number;
   fillCrcTables(): void;
   split(length: number, arenas: number): number;

@@ -34,7 +34,12 @@ describe('the package', () => {
     const threads = workers
       .map(({ path }) => path)
       .filter((path) => /^workers\/\w+\.ts$/.test(path));
-    const bundled = ['src/command.ts', ...threads, 'src/console/main.tsx'];
+    const bundled = [
+      'src/command.ts',
+      ...threads,
+      'src/testing/nodeThread.ts',
+      'src/console/main.tsx',
+    ];
     expect(unreferenced([...entries, ...bundled], sources)).toEqual([]);
   });
 

@@ -76,6 +76,8 @@ export class NearCache {
   readonly #placeholders = new Map<string, SingleCall<unknown>>();
   /** By the prefix that is watched. */
   readonly #watches = new WeakMap<NodeChangeStream, Map<string, Watch>>();
+  readonly #countTimeJumps: (() => number) | undefined;
+  #timeJumps = 0;
   #hits = 0;
   #misses = 0;
 
@@ -88,6 +90,7 @@ export class NearCache {
     this.settings = settings;
     this.database = database;
     this.#clock = router.context.clock;
+    this.#countTimeJumps = router.context.countTimeJumps;
     this.#router = router;
     this.#changes = changes;
     this.#entries = new EntryMap(settings.maxItems, settings.maxBytes);
@@ -120,8 +123,19 @@ export class NearCache {
   }
 
   #use(entry: Entry, level: number, nowMs: number): boolean {
+    if (this.#clearAfterTimeJump()) return false;
     if (nowMs >= entry.usableUntilMs || !canServe(entry.stream, level, nowMs)) return false;
     entry.referenced = true;
+    return true;
+  }
+
+  /** Entries expire by the monotonic clock, which the fake timers of a test do not advance. */
+  #clearAfterTimeJump(): boolean {
+    if (this.#countTimeJumps === undefined) return false;
+    const jumps = this.#countTimeJumps();
+    if (jumps === this.#timeJumps) return false;
+    this.#timeJumps = jumps;
+    this.clear();
     return true;
   }
 
@@ -170,6 +184,7 @@ export class NearCache {
   /** The call that also stores its response; undefined if the key cannot be cached now. */
   #fill(call: SingleCall<unknown>, request: Request, nowMs: number): SingleCall<void> | undefined {
     const key = request.key as string;
+    this.#clearAfterTimeJump();
     if (this.#placeholders.has(key)) return undefined;
     // The head of a chain reports a write before the tail, which serves reads, has it.
     const intent = this.#router.topology?.strategy === 'chain' ? 'read' : 'write';

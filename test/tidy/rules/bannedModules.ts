@@ -31,7 +31,7 @@ const FS_ALLOWED = new RegExp(
 const SOCKETS_ALLOWED = new RegExp(
   [
     '^src/(sockets|server|redis/port|client|cluster/(transport|discovery))/',
-    '^src/(cli/nodeHttp|cli/import/respConnection|security/tlsFiles)\\.ts$',
+    '^src/(cli/nodeHttp|cli/import/respConnection|security/tlsFiles|testing/relay)\\.ts$',
     '^src/node/logging/\\w+Sink\\.ts$',
     '^workers/',
   ].join('|'),

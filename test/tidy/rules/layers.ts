@@ -60,6 +60,7 @@ const LAYERS: readonly (readonly string[])[] = [
   ['src/redis/calls'],
   ['src/redis/port'],
   ['src/node', 'src/cli', 'src/console'],
+  ['src/testing'],
   ['src'],
   ['workers'],
 ];
