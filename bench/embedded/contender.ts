@@ -2,13 +2,15 @@
  * A child process that measures one in-process cache. Each cache has its own process, so that it
  * shares no heap, compiled code or type feedback with another.
  */
+import { isDeepStrictEqual } from 'node:util';
 import { seededRandom } from '../../src/base/random.js';
 import { InboxWriter } from '../../src/embedded/inboxWriter.js';
 import { readAscii } from '../../src/protocol/text.js';
 import { KEY_BYTES, keyText, VALUE_BYTES } from '../lib/workload.js';
 
+const USES_OBJECTS = process.argv[3] === 'objects';
 /** Number of keys. All of them fit in the embedded cache's default memory. */
-const KEYS = 100_000;
+const KEYS = USES_OBJECTS ? 20_000 : 100_000;
 /** Passes of writes before measuring: enough to fill that memory, so that the cleaner runs. */
 const WARM_UP_PASSES = 6;
 
@@ -19,36 +21,51 @@ export interface Measurement {
   readonly measuredMs: number;
 }
 
-interface StringCache {
+type Value = string | ReturnType<typeof productOf>;
+
+interface Cache {
   get(key: string): unknown;
-  set(key: string, value: string): unknown;
+  set(key: string, value: Value): unknown;
 }
 
 /** Does one part of a call: it encodes the key, or converts the value from and to a string. */
-function openPart(part: 'key' | 'value'): StringCache {
+function openPart(part: 'key' | 'value'): Cache {
   const bytes = new Uint8Array(new SharedArrayBuffer(4096));
   const writer = new InboxWriter(bytes);
   if (part === 'key')
     return { get: (key) => writer.writeKey(key) && current, set: (key) => writer.writeKey(key) };
   return {
     get: () => readAscii(bytes, KEY_BYTES, KEY_BYTES + VALUE_BYTES),
-    set: (_, value) => writer.write(KEY_BYTES, value),
+    set: (_, value) => writer.write(KEY_BYTES, value as string),
   };
 }
 
 /** `source` is `lru-cache`, a part, or the URL of a build's embedded cache. */
-async function openCache(source: string): Promise<StringCache> {
+async function openCache(source: string): Promise<Cache> {
   if (source === 'key' || source === 'value') return openPart(source);
   if (source === 'lru-cache') {
     const { LRUCache } = await import('lru-cache');
-    return new LRUCache<string, string>({ max: KEYS });
+    return new LRUCache<string, Value>({ max: KEYS });
   }
-  const { createCache } = (await import(source)) as { createCache(): StringCache };
+  const { createCache } = (await import(source)) as { createCache(): Cache };
   return createCache();
 }
 
 /** A flat copy, like a string from a parser. Concatenation gives a rope, which reads slower. */
 const flatten = (text: string): string => Buffer.from(text).toString();
+
+/** About 700 bytes as JSON. It has the `length` that `getAll` checks. */
+function productOf(id: number) {
+  const variant = (n: number) => ({ sku: `tea-${n}`, grams: 50 * n, cents: 400 * n, isSold: true });
+  return {
+    id,
+    length: VALUE_BYTES,
+    name: 'Darjeeling, first flush',
+    description: flatten('A light tea. '.repeat(25)),
+    tags: ['tea', 'black', 'india', 'organic'],
+    variants: [1, 2, 3, 4].map(variant),
+  };
+}
 
 function shuffled(items: readonly string[]): string[] {
   const random = seededRandom(1);
@@ -60,11 +77,12 @@ const cache = await openCache(process.argv[2] ?? '');
 const sequential = Array.from({ length: KEYS }, (_, index) => flatten(keyText(index)));
 const orders = { sequential, random: shuffled(sequential) };
 /** The value of every key. It changes with each pass of writes, so that a lost write shows. */
-let current = '';
+let current: Value = '';
 let writePasses = 0;
 
 function setAll(keys: readonly string[]): void {
-  const value = flatten(String(++writePasses).padEnd(VALUE_BYTES, '.'));
+  const pass = ++writePasses;
+  const value = USES_OBJECTS ? productOf(pass) : flatten(String(pass).padEnd(VALUE_BYTES, '.'));
   for (let index = 0; index < keys.length; index++) {
     if (!cache.set(keys[index] as string, value)) throw new Error(`${keys[index]} was not stored`);
   }
@@ -74,13 +92,13 @@ function setAll(keys: readonly string[]): void {
 /** Checks only lengths: comparing the contents would cost a tenth as much as the call. */
 function getAll(keys: readonly string[]): void {
   for (let index = 0; index < keys.length; index++) {
-    const value = cache.get(keys[index] as string) as string | undefined;
+    const value = cache.get(keys[index] as string) as Value | undefined;
     if (value?.length !== VALUE_BYTES) throw new Error(`${keys[index]} is missing or truncated`);
   }
 }
 
 function verifyAll(): void {
-  const wrong = sequential.find((key) => cache.get(key) !== current);
+  const wrong = sequential.find((key) => !isDeepStrictEqual(cache.get(key), current));
   if (wrong !== undefined) throw new Error(`${wrong} does not have the value last written`);
 }
 

@@ -1,7 +1,8 @@
 /**
  * Times `get` and `set` of the in-process cache, against other builds and `lru-cache`, with
  * 100-byte strings and 100,000 keys. The caches alternate within each round. It also times two
- * parts of those calls alone: the conversion of the key, and that of the value.
+ * parts of those calls alone: the conversion of the key, and that of the value. Then it
+ * compares the two caches with objects of 700 bytes.
  */
 import { type ChildProcess, fork } from 'node:child_process';
 import { pathToFileURL } from 'node:url';
@@ -36,8 +37,8 @@ function nextMessage({ child, name }: Contender): Promise<number> {
   });
 }
 
-function start(system: string, name: string, source: string): Contender {
-  const child = fork(new URL('./contender.js', import.meta.url), [source]);
+function start(system: string, name: string, ...args: string[]): Contender {
+  const child = fork(new URL('./contender.js', import.meta.url), args);
   return { system, name, child, timesNs: SCENARIOS.map(() => []) };
 }
 
@@ -72,23 +73,26 @@ function ratioTable(ours: Contender, other: Contender): string {
 /** Compares the in-process cache with that of each baseline build, and with `lru-cache`. */
 export async function benchEmbedded(settings: Settings): Promise<Row[]> {
   const baselines = settings.baseline.map(baselineAt);
-  const ours = start(
-    'orlop',
-    'Orlop',
-    new URL('../../src/embedded/index.js', import.meta.url).href,
-  );
+  const source = new URL('../../src/embedded/index.js', import.meta.url).href;
+  const ours = start('orlop', 'Orlop', source);
   const others = baselines.map(({ id, name, path = '' }) =>
     start(id, name, new URL('./embedded/index.js', pathToFileURL(path)).href),
   );
   others.push(start('lru-cache', 'lru-cache', 'lru-cache'));
   const parts = [start('', 'its key', 'key'), start('', 'its value', 'value')];
   const contenders = [ours, ...others];
+  const objects = [
+    start('', 'Orlop, objects', source, 'objects'),
+    start('', 'lru-cache, objects', 'lru-cache', 'objects'),
+  ] as const;
+  const all = [...contenders, ...parts, ...objects];
   try {
-    await measureAll([...contenders, ...parts], settings);
+    await measureAll(all, settings);
   } finally {
-    for (const { child } of [...contenders, ...parts]) child.kill();
+    for (const { child } of all) child.kill();
   }
   for (const other of [...others, ...parts]) settings.print(ratioTable(ours, other));
+  settings.print(ratioTable(...objects));
   return contenders.flatMap(({ system, name, timesNs }) =>
     SCENARIOS.map(({ command, order }, index) => ({
       ...cpuRow(system, `embedded ${command} ${order}`, median(timesNs[index] ?? [])),

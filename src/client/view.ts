@@ -7,7 +7,12 @@ import { DATABASE_RULE, isDatabase } from '../base/databases.js';
 import { rejectOnThrow } from '../base/promises.js';
 import { ReadThrough } from '../loading/readThrough.js';
 import type { Expiry, Key, Ttl } from '../protocol/apiTypes.js';
-import { checkOptions, optionNames } from '../protocol/arguments.js';
+import {
+  checkOptions,
+  optionNames,
+  type WriteExpiry,
+  withDefaultTtl,
+} from '../protocol/arguments.js';
 import { type Codec, codecOf } from '../protocol/codec.js';
 import { isRead } from '../protocol/commands.js';
 import type { ConsistencyLevel } from '../protocol/consistencyLevel.js';
@@ -153,14 +158,8 @@ export class View {
   };
 
   /** Adds the default TTL to the options of a write, unless they decide its expiry. */
-  withTtl<O extends Expiry & { readonly keepTtl?: boolean | undefined }>(
-    options: O | undefined,
-  ): O | undefined {
-    if (this.ttl === undefined) return options;
-    if (options === undefined) return this.#defaultExpiry as O;
-    if (typeof options !== 'object' || options === null) return options;
-    const isSet = options.ttl !== undefined || options.expiresAt !== undefined || options.keepTtl;
-    return isSet ? options : { ...options, ttl: this.ttl };
+  withTtl<O extends WriteExpiry>(options: O | undefined): O | undefined {
+    return withDefaultTtl(options, this.#defaultExpiry);
   }
 
   #createCommands(): Commands {

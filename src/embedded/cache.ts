@@ -1,14 +1,18 @@
 /** The synchronous API of the embedded (in-process) cache. */
+import type { Runtime } from '../base/runtime.js';
+import type { BatchLoader } from '../loading/loadBatch.js';
+import type { LoadContext, Loader } from '../loading/loadContext.js';
+import type { GetOrSetOptions } from '../loading/options.js';
 import type {
   Absent,
   Counter,
   DelOptions,
   DelResult,
   DelWithMetaOptions,
-  Expiry,
   IncrOptions,
   Key,
   Meta,
+  ReadBack,
   ScanOptions,
   SetOptions,
   SetResult,
@@ -16,16 +20,13 @@ import type {
   TouchOptions,
   Ttl,
 } from '../protocol/apiTypes.js';
-import { checkOptions, toArray } from '../protocol/arguments.js';
+import { toArray, withDefaultTtl } from '../protocol/arguments.js';
 import { type Codec, codecOf, DEFAULT_CODEC } from '../protocol/codec.js';
-import { BusyError, NoSpaceError, TooLargeError } from '../protocol/errors.js';
-import { fillRequest, leaseRequest, readLease, releaseRequest } from '../protocol/leaseRequests.js';
 import type { Request } from '../protocol/request.js';
 import {
   checkKey,
   clearRequest,
   delRequest,
-  EXPIRY_OPTIONS,
   getRequest,
   incrRequest,
   metaRequest,
@@ -49,14 +50,28 @@ import {
 import type { SerializerOption } from '../protocol/serializer.js';
 import type { TypedValue } from '../protocol/typedValue.js';
 import { encodeValue, encodingOf, PackedValue } from '../protocol/value.js';
-import { ENCODING_RAW, FLAG_TTL, MAX_LEASE_MS } from '../protocol/wire.js';
+import { ENCODING_RAW, FLAG_TTL } from '../protocol/wire.js';
 import type { ArenaStats } from '../store/stats.js';
 import { MISS, USE_EXECUTOR } from './directPath.js';
 import type { LaneLease } from './laneLease.js';
+import { Loads, type Read } from './loads.js';
 import type { SyncExecutor } from './syncExecutor.js';
 
-/** Converts a response to a command's result. */
-type Read<T> = (response: ResponseReader) => T;
+/** Options of `getOrSet`. The in-process cache has no tags, and nothing to wait for but loaders. */
+export type LoadOptions = Omit<
+  GetOrSetOptions,
+  'tags' | 'timeoutMs' | 'level' | 'retryWrites' | 'nearCache'
+>;
+
+type With<Name extends keyof LoadOptions> = LoadOptions & Record<Name, number | string>;
+type AsyncLoadOptions = With<'staleWhileRevalidate'> | With<'staleIfError'> | With<'hardTimeout'>;
+
+/** What the views of one thread's cache have in common. */
+export interface CacheSettings {
+  readonly runtime: Runtime;
+  /** The default of writes; undefined for no expiry. */
+  readonly ttlMs: number | undefined;
+}
 
 /** Timers and other threads know only the lease, so they do not keep a cache alive. */
 const droppedCaches = new FinalizationRegistry<LaneLease>((lease) => lease.drop());
@@ -68,7 +83,7 @@ const countApplied = (results: readonly boolean[]): number =>
   results.filter((applied) => applied).length;
 
 /**
- * An in-process cache, shared by all threads that attach to it. All methods are synchronous.
+ * An in-process cache, shared by all threads that attach to it. Only loaders can be async.
  *
  * Values are strings, bytes, JSON data, bigints, dates, maps, sets, regular expressions and typed
  * arrays, nested in any way. They are copied in and out, and anything else is refused. With a
@@ -87,9 +102,14 @@ const countApplied = (results: readonly boolean[]): number =>
 export class Cache<V = unknown> {
   readonly #lease: LaneLease;
   readonly #codec: Codec;
+  readonly #settings: CacheSettings;
+  readonly #defaults: { readonly ttl: number | undefined };
+  #loads: Loads | undefined;
 
   /** Given a cache, creates a view of it. */
-  constructor(source: LaneLease | Cache, codec = DEFAULT_CODEC) {
+  constructor(source: LaneLease | Cache, settings: CacheSettings, codec = DEFAULT_CODEC) {
+    this.#settings = settings;
+    this.#defaults = { ttl: settings.ttlMs };
     this.#codec = codec;
     this.#lease = source instanceof Cache ? source.#lease : source;
     if (source instanceof Cache) cacheOf.set(this, cacheOf.get(source) ?? source);
@@ -103,7 +123,7 @@ export class Cache<V = unknown> {
   withSerializer(serializer: 'raw'): Cache<TypedValue>;
   withSerializer<T = unknown>(serializer: SerializerOption<T>): Cache<T>;
   withSerializer(serializer: SerializerOption | 'raw'): Cache {
-    return new Cache(this, codecOf(serializer));
+    return new Cache(this, this.#settings, codecOf(serializer));
   }
 
   #withExecutor<T>(work: (executor: SyncExecutor) => T): T {
@@ -187,59 +207,74 @@ export class Cache<V = unknown> {
 
   /**
    * Read-through get: on a miss, calls `load` and returns its result, storing it if it fits and is
-   * not undefined. Several threads may load a key concurrently; the first write wins. A write or
-   * delete of the key during the load keeps the result from being stored.
+   * not undefined. A write or delete of the key during the load keeps it from being stored. Several
+   * threads may load a key concurrently; the first write wins.
+   *
+   * If `load` returns a promise, await the result, which is that of the client's `getOrSet`: the
+   * calls of a thread share one load, and get a promise while it is pending. It is always a promise
+   * for an `async` function, and with `staleWhileRevalidate`, `staleIfError` or `hardTimeout`.
    */
-  getOrSet<T extends V | undefined>(key: Key, load: () => T, options?: Expiry): T {
-    checkOptions(options, EXPIRY_OPTIONS);
-    // Validates the key and expiry before the loader runs.
-    setRequest(key, '', options);
-    const found = this.get(key);
-    if (found !== undefined) return found as T;
-    // A thread cannot wait for another, so they all load under the same lease.
-    const lease = this.#executeIfPossible(leaseRequest(key, MAX_LEASE_MS), (response) =>
-      readLease(response, this.#codec.readGet),
-    );
-    if (lease?.kind === 'value') return lease.entry as T;
-    let isSettled = false;
-    try {
-      const value = load();
-      if (value === undefined) return value;
-      const set = setRequest(key, this.#codec.encode(value), options);
-      if (lease !== undefined)
-        isSettled = this.#executeIfPossible(fillRequest(set, lease.version), readApplied) ?? false;
-      return value;
-    } finally {
-      if (!isSettled && lease?.kind === 'granted' && !this.#lease.isClosed)
-        this.#executeIfPossible(releaseRequest(key, lease.version), readApplied);
-    }
+  getOrSet<T extends V | undefined, Own = V>(
+    key: Key,
+    load: Loader<T>,
+    options: AsyncLoadOptions,
+  ): Promise<ReadBack<Own, T>>;
+  getOrSet<T extends V | undefined, Own = V>(
+    key: Key,
+    load: (context: LoadContext) => PromiseLike<T>,
+    options?: LoadOptions,
+  ): ReadBack<Own, T> | Promise<ReadBack<Own, T>>;
+  getOrSet<T extends V | undefined, Own = V>(
+    key: Key,
+    load: (context: LoadContext) => T,
+    options?: Pick<LoadOptions, 'ttl' | 'expiresAt' | 'jitter'>,
+  ): ReadBack<Own, T>;
+  getOrSet(key: Key, load: Loader, options?: LoadOptions): unknown {
+    return this.#openLoads().getOrSet(key, load, withDefaultTtl(options, this.#defaults));
   }
 
-  /** Returns undefined if the store has no room for the write. */
-  #executeIfPossible<T>(request: Request, read: Read<T>): T | undefined {
-    try {
-      return this.#execute(request, read);
-    } catch (error) {
-      if ([TooLargeError, NoSpaceError, BusyError].some((kind) => error instanceof kind))
-        return undefined;
-      throw error;
-    }
+  /** Like the client's `getOrSetMany`: calls `loadMissing` once, with the keys that it needs. */
+  getOrSetMany<T extends V | undefined, Q extends Key = Key, Own = V>(
+    keys: Iterable<Q>,
+    loadMissing: BatchLoader<Q, T>,
+    options?: LoadOptions,
+  ): Promise<(ReadBack<Own, T> | undefined)[]> {
+    const all = withDefaultTtl(options, this.#defaults);
+    const values = this.#openLoads().getOrSetMany(keys, loadMissing, all);
+    return values as Promise<(ReadBack<Own, T> | undefined)[]>;
+  }
+
+  #openLoads(): Loads {
+    this.#loads ??= new Loads(
+      {
+        codec: this.#codec,
+        get: (key) => this.get(key),
+        execute: (request, read) => this.#execute(request, read),
+        isClosed: () => this.#lease.isClosed,
+      },
+      this.#settings.runtime,
+    );
+    return this.#loads;
   }
 
   /**
-   * Stores a value, by default without expiry. Returns false if `ifAbsent`, `ifPresent` or
+   * Stores a value, by default with the cache's `ttl`. Returns false if `ifAbsent`, `ifPresent` or
    * `ifVersion` was not met.
    */
   set(key: Key, value: V, options?: SetOptions): boolean {
     const encodable = this.#codec.encode(value);
-    if (options !== undefined) return this.#setWith(key, setRequest(key, encodable, options));
+    if (options !== undefined)
+      return this.#setWith(
+        key,
+        setRequest(key, encodable, withDefaultTtl(options, this.#defaults)),
+      );
     // Building a request would take a tenth of the call.
     checkKey(key);
     const encoding = encodingOf(encodable);
     const data = encodeValue(encodable, encoding);
-    if (this.#setDirect(key, data, encoding, 0)) return true;
+    if (this.#setDirect(key, data, encoding, this.#defaults.ttl ?? 0)) return true;
     const encoded = typeof data === 'string' ? data : new PackedValue(data, encoding);
-    return this.#execute(setRequest(key, encoded), readApplied);
+    return this.#execute(setRequest(key, encoded, this.#defaults), readApplied);
   }
 
   #setWith(key: Key, request: Request): boolean {
@@ -264,13 +299,20 @@ export class Cache<V = unknown> {
 
   /** Like `set`, but returns `{ stored, reason, version, ttlMs, old }`. */
   setWithMeta<T extends V = V>(key: Key, value: V, options?: SetWithMetaOptions): SetResult<T> {
-    const request = setRequest(key, this.#codec.encode(value), options, true);
+    const request = setRequest(
+      key,
+      this.#codec.encode(value),
+      withDefaultTtl(options, this.#defaults),
+      true,
+    );
     return this.#execute(request, this.#codec.readSetWithMeta<T>);
   }
 
   /** Deletes a key. Returns false if it was absent or `ifVersion` did not match. */
   del(key: Key, options?: DelOptions): boolean {
-    return this.#execute(delRequest(key, options), readApplied);
+    const request = delRequest(key, options);
+    this.#loads?.invalidate(key);
+    return this.#execute(request, readApplied);
   }
 
   /** Like `del`, but returns `{ deleted, reason, version, old }`. */
@@ -297,7 +339,10 @@ export class Cache<V = unknown> {
     options?: IncrOptions<P>,
   ): Counter<D> | Absent<P> {
     const read: Read<unknown> = typeof delta === 'bigint' ? readBigCounter : readCounter;
-    return this.#execute(incrRequest(key, delta ?? 1, options), read) as Counter<D> | Absent<P>;
+    return this.#execute(
+      incrRequest(key, delta ?? 1, withDefaultTtl(options, this.#defaults)),
+      read,
+    ) as Counter<D> | Absent<P>;
   }
 
   /** Like `incr`, but subtracts `delta`. */
@@ -320,8 +365,9 @@ export class Cache<V = unknown> {
    * stored. Not atomic: if a write fails, the others still run and the first error is thrown.
    */
   setMany(entries: Iterable<readonly [Key, V]>, options?: SetOptions): number {
+    const all = withDefaultTtl(options, this.#defaults);
     const requests = toArray(entries).map(([key, value]) =>
-      setRequest(key, this.#codec.encode(value), options),
+      setRequest(key, this.#codec.encode(value), all),
     );
     return countApplied(this.#executeMany(requests, readApplied));
   }
@@ -356,6 +402,7 @@ export class Cache<V = unknown> {
 
   /** Deletes all keys. */
   clear(): void {
+    this.#loads?.invalidate(undefined);
     this.#execute(clearRequest(), readOk);
   }
 

@@ -8,4 +8,6 @@ export interface CacheHandle {
   readonly store: StoreHandle;
   /** The memory of the `LaneTable`. */
   readonly lanes: SharedArrayBuffer;
+  /** The cache's default TTL. */
+  readonly ttlMs?: number | undefined;
 }

@@ -14,25 +14,30 @@
 import { type Clock, systemClock } from '../base/clock.js';
 import { InputError } from '../base/errors.js';
 import { type Random, systemRandom } from '../base/random.js';
+import type { Runtime } from '../base/runtime.js';
 import { parseSize } from '../base/sizes.js';
 import { systemTimers, type Timers } from '../base/timers.js';
 import type { Policy } from '../config/config.js';
+import type { Ttl } from '../protocol/apiTypes.js';
 import { checkOptions, optionNames } from '../protocol/arguments.js';
 import { type Codec, codecOf } from '../protocol/codec.js';
 import { InvalidArgumentError } from '../protocol/errors.js';
+import { parseTtl } from '../protocol/requestBuilders.js';
 import type { SerializerOption } from '../protocol/serializer.js';
 import { Store } from '../store/store.js';
-import { Cache, cacheOf } from './cache.js';
+import { Cache, type CacheSettings, cacheOf } from './cache.js';
 import type { CacheHandle } from './handle.js';
 import { Host } from './host.js';
 import { LaneLease } from './laneLease.js';
 
+export type { BatchLoadContext, BatchLoader } from '../loading/loadBatch.js';
+export type { LoadContext, Loader } from '../loading/loadContext.js';
 export type * from '../protocol/apiTypes.js';
 export * from '../protocol/errors.js';
 export type * from '../protocol/serializer.js';
 export type { TypedValue, ValueEncoding } from '../protocol/typedValue.js';
 export type { ArenaStats as CacheStats } from '../store/stats.js';
-export { Cache } from './cache.js';
+export { Cache, type LoadOptions } from './cache.js';
 export type { CacheHandle } from './handle.js';
 
 const MEMORY_DEFAULT = '64mb';
@@ -54,6 +59,8 @@ export interface CacheOptions<V = unknown> {
   readonly maxThreads?: number | undefined;
   /** Maximum value size: bytes, or a string such as `'1mb'`. Default: 16 MiB. */
   readonly maxValue?: number | string | undefined;
+  /** The TTL of every write that sets no expiry itself, on all threads. Default: none. */
+  readonly ttl?: Ttl | undefined;
   /** How this thread encodes values; others use `withSerializer`. Default: `'msgpack'`. */
   readonly serializer?: SerializerOption<V> | undefined;
 }
@@ -68,9 +75,11 @@ export interface CacheRuntime {
 /** The cache as seen by the thread that created it, which can share it with other threads. */
 export class SharedCache<V = unknown> extends Cache<V> {
   readonly #host: Host;
+  readonly #ttlMs: number | undefined;
 
-  constructor(host: Host, codec?: Codec) {
-    super(host, codec);
+  constructor(host: Host, settings: CacheSettings, codec?: Codec) {
+    super(host, settings, codec);
+    this.#ttlMs = settings.ttlMs;
     this.#host = host;
   }
 
@@ -79,7 +88,7 @@ export class SharedCache<V = unknown> extends Cache<V> {
    * if the cache is closed.
    */
   handle(): CacheHandle {
-    const handle = this.#host.share();
+    const handle = { ...this.#host.share(), ttlMs: this.#ttlMs };
     cacheOf.set(handle, this);
     return handle;
   }
@@ -93,6 +102,7 @@ const OPTION_NAMES = optionNames<CacheOptions>({
   itemSize: true,
   maxThreads: true,
   maxValue: true,
+  ttl: true,
   serializer: true,
 });
 
@@ -115,6 +125,14 @@ function createStore(options: CacheOptions, random: Random): Store {
   }
 }
 
+function runtimeOf({
+  clock = systemClock,
+  timers = systemTimers,
+  random = systemRandom,
+}: CacheRuntime): Runtime {
+  return { clock, timers, random };
+}
+
 /** Creates an in-process cache. Throws `InvalidArgumentError` for unknown or invalid options. */
 export function createCache<V = unknown>(
   options: CacheOptions<V> = {},
@@ -122,10 +140,10 @@ export function createCache<V = unknown>(
 ): SharedCache<V> {
   checkOptions(options, OPTION_NAMES);
   const codec = codecOf(options.serializer ?? 'msgpack');
-  const clock = runtime.clock ?? systemClock;
-  const timers = runtime.timers ?? systemTimers;
-  const store = createStore(options, runtime.random ?? systemRandom);
-  return new SharedCache(new Host(store.handle, clock, timers), codec);
+  const settings = { runtime: runtimeOf(runtime), ttlMs: parseTtl(options.ttl ?? 'never') };
+  const { clock, timers, random } = settings.runtime;
+  const store = createStore(options, random);
+  return new SharedCache(new Host(store.handle, clock, timers), settings, codec);
 }
 
 /**
@@ -133,5 +151,6 @@ export function createCache<V = unknown>(
  * already attached, or if the creating thread has closed the cache.
  */
 export function attachCache(handle: CacheHandle, runtime: CacheRuntime = {}): Cache {
-  return new Cache(new LaneLease(handle, runtime.clock ?? systemClock));
+  const own = runtimeOf(runtime);
+  return new Cache(new LaneLease(handle, own.clock), { runtime: own, ttlMs: handle.ttlMs });
 }

@@ -3,6 +3,7 @@
  * misread: `set(key, value, 5000)` would store without a TTL, `clear({ prefix })` would delete
  * everything, and `getMany('abc')` would read three keys. Each throws `InvalidArgumentError`.
  */
+import type { Expiry } from './apiTypes.js';
 import { InvalidArgumentError } from './errors.js';
 
 /** The option names of `T` plus `extra`. The record type makes the compiler check completeness. */
@@ -45,4 +46,18 @@ export function signalOf(
     throw new InvalidArgumentError('signal must be an AbortSignal, such as controller.signal');
   if (signal.aborted) throw signal.reason;
   return signal;
+}
+
+export type WriteExpiry = Expiry & { readonly keepTtl?: boolean | undefined };
+
+/** Adds the `ttl` of `defaults` to the options of a write, unless they decide its expiry. */
+export function withDefaultTtl<O extends WriteExpiry>(
+  options: O | undefined,
+  defaults: Pick<Expiry, 'ttl'>,
+): O | undefined {
+  if (defaults.ttl === undefined) return options;
+  if (options === undefined) return defaults as O;
+  if (typeof options !== 'object' || options === null) return options;
+  const isSet = options.ttl !== undefined || options.expiresAt !== undefined || options.keepTtl;
+  return isSet ? options : { ...options, ttl: defaults.ttl };
 }

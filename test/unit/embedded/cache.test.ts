@@ -151,7 +151,12 @@ describe.each([1, 3])('an embedded cache with %i arenas', (arenas) => {
     );
     expect(loads).toBe(2);
     const large = new Uint8Array(2 * MIB);
-    expect(cache.getOrSet('large', () => large)).toBe(large);
+    expect(
+      Buffer.compare(
+        cache.getOrSet('large', () => large),
+        large,
+      ),
+    ).toBe(0);
     expect(cache.getOrSet('none', () => undefined)).toBeUndefined();
     expect([...cache.scan()]).toEqual(['n']);
   });
