@@ -304,8 +304,8 @@ describe('deadlines and cancellation', () => {
     const reset = Buffer.of(0, 0, 4, 3, 0, 0, 0, 0, 1, 0, 0, 0, constants.NGHTTP2_CANCEL);
     const flood = Buffer.alloc(100_000 * reset.length, reset);
     socket.write(Buffer.concat([Buffer.from(PREFACE), settings, headers, flood]));
-    // The type 7, no flags, the stream 0, and the last stream 1.
-    await expect.poll(() => received).toContain('07000000000000000001');
+    // The header of a frame with 8 bytes, the type 7, no flags and the stream 0.
+    await expect.poll(() => received).toContain('000008070000000000');
   });
 
   test.each(['cancelled', 'expired'])(
