@@ -18,18 +18,6 @@ export function hasFeature(topology: Topology, feature: Feature): boolean {
   return clusterVersionOf(topology) >= FEATURES[feature];
 }
 
-/** The reason to refuse a request for a feature that is still off. `subject` names it for users. */
-export function missingFeatureReason(
-  topology: Topology,
-  feature: Feature,
-  subject: string,
-): string {
-  return (
-    `${subject} needs cluster version ${FEATURES[feature]}, but the cluster has ` +
-    `${clusterVersionOf(topology)}: upgrade all nodes and run "orlop cluster raise-version"`
-  );
-}
-
 export function versionsOf({ versions }: Member): VersionRange {
   return versions ?? FIRST_ONLY;
 }

@@ -16,7 +16,6 @@ import type { LogLink } from '../../pipeline/executor.js';
 import { MISSING_SHARDS_HEADER, SKIPPED_NODES_HEADER } from '../../protocol/http/backupHeaders.js';
 import type { Principal } from '../../security/principal.js';
 import type { Store } from '../../store/store.js';
-import { hasFeature, missingFeatureReason } from '../../topology/versions.js';
 import { Backup, type BackupContents } from '../backup/backup.js';
 import { ClusterItems } from '../backup/clusterItems.js';
 import { PointInTimeReader } from '../backup/pointInTimeReader.js';
@@ -179,15 +178,6 @@ export class BackupRoutes {
     const { pipeline, progress, cluster, store } = this.#deps;
     const peers = scope === 'node' ? undefined : this.#peers();
     const { topology } = cluster;
-    // A build of version 1 takes this request to mean only itself, so the file would depend on the
-    // node that a load balancer picks. It refuses a named scope, which is therefore always safe.
-    if (scope === null && peers && topology && !hasFeature(topology, 'clusterBackup')) {
-      const reason = missingFeatureReason(topology, 'clusterBackup', 'a backup without a scope');
-      return statusReply(
-        'UNSUPPORTED',
-        `${reason}; until then, pass ?scope=cluster or ?scope=node`,
-      );
-    }
     const mayLackKeys = flags.includes('incomplete');
     const reason = peers || mayLackKeys ? undefined : incompleteReason(progress, cluster);
     if (reason !== undefined) {
