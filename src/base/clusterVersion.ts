@@ -21,8 +21,8 @@ export const SUPPORTED_VERSIONS: VersionRange = { lowest: 1, highest: 3 };
 
 /** The cluster version that turns each format or command on. */
 export const FEATURES = {
-  /** A request for a backup covers the cluster unless it names a scope. */
-  clusterBackup: 2,
+  /** A repair asks the members for lost writes, and drops the keys that are then in doubt. */
+  forgetting: 3,
 } as const satisfies Record<string, number>;
 
 /**

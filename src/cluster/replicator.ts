@@ -47,13 +47,14 @@ import { FanOut } from './replication/fanOut.js';
 import type { HintBuffer } from './replication/hints/hintBuffer.js';
 import { HINT_LIMITS, HintStore } from './replication/hints/hintedHandoff.js';
 import type { HintLocation } from './replication/hints/hintFile.js';
+import { LostWrites, type LostWritesDeps, lossTimesFile } from './replication/lostWrites.js';
 import { lagsOf, type PeerLag } from './replication/peerLag.js';
 import { OUTBOX_LIMITS, PeerState, type PeerStateDeps } from './replication/peerState.js';
 import { ReplicationFailover } from './replication/replicationFailover.js';
 import type { Forwarder } from './transport/forwarder.js';
 
 export interface ReplicatorDeps
-  extends Omit<PeerStateDeps, 'hintStore' | 'clocks' | 'failover' | 'repairs'>,
+  extends Omit<PeerStateDeps, 'hintStore' | 'clocks' | 'failover' | 'repairs' | 'lostWrites'>,
     Pick<ClusterClearDeps, 'clearBaseline'>,
     Pick<
       RepairSchedulerDeps,
@@ -63,6 +64,7 @@ export interface ReplicatorDeps
       | 'hasUnsavedTopology'
       | 'failureTimeoutMs'
     >,
+    Pick<LostWritesDeps, 'lossTimes'>,
     Pick<DurableReplicationDeps, 'positions'>,
     Pick<LinkMonitorDeps, 'hasBusyThread'>,
     Pick<MasterHandoverDeps, 'minThreadGeneration'> {
@@ -113,6 +115,7 @@ export function replicationFilesOf({ dataDir, dataKeys = [], fsync }: Config) {
     hints: { device: writeBehindDevice(encryptedDevice(new DataKeys(dataKeys))), folder: dataDir },
     clearBaseline: clearBaselineFile(systemDevice, dataDir),
     checkpointStore: checkpointFile(writeBehindDevice(systemDevice), dataDir),
+    lossTimes: lossTimesFile(failFastDevice(systemDevice), dataDir),
     lastContact: lastContactFile(writeBehindDevice(systemDevice), dataDir),
     shutdownMarker: shutdownMarkerFile(failFastDevice(systemDevice), dataDir, fsync !== 'always'),
   };
@@ -126,6 +129,7 @@ export class Replicator {
   readonly #fanOut: FanOut;
   readonly #hintStore: HintStore;
   readonly #hints: HintBuffer;
+  readonly #lostWrites: LostWrites;
   readonly #peers = new Map<string, PeerState>();
   readonly failover: ReplicationFailover;
   readonly handover: MasterHandover;
@@ -186,6 +190,7 @@ export class Replicator {
     const limits = { ...HINT_LIMITS, memoryBytes: deps.hintMemoryBytes };
     this.#hintStore = new HintStore({ ...deps, limits, location: deps.hints });
     this.#hints = this.#hintStore.hints;
+    this.#lostWrites = new LostWrites(deps);
     this.clusterClear = new ClusterClear(deps);
     const hasRemotes = this.remotes !== undefined;
     this.joinCheck = new StoreJoinCheck({ ...deps, clusterClear: this.clusterClear, hasRemotes });
@@ -231,6 +236,8 @@ export class Replicator {
         return peer?.up && !this.links.isBroken(deps.view.self, id) ? peer.member : undefined;
       },
       links: this.links,
+      hints: this.#hints,
+      lostWrites: this.#lostWrites,
       clearVersions: () => this.clusterClear.versions,
       hasLocalClears: () => this.clusterClear.hasLocalClears,
       isReadOnly: () => store.isRejectingWrites,
@@ -352,8 +359,9 @@ export class Replicator {
       return;
     }
     const { failover, repairs } = this;
+    const lostWrites = this.#lostWrites;
     const shared = { hintStore: this.#hintStore, clocks: this.#clockMonitor, failover, repairs };
-    const peer = new PeerState({ ...this.#deps, ...shared }, member, row);
+    const peer = new PeerState({ ...this.#deps, ...shared, lostWrites }, member, row);
     this.#peers.set(id, peer);
     for (const [feedIndex, feed] of this.#feeds.entries())
       progress.advance(row, feedIndex, feed.position);
@@ -366,6 +374,7 @@ export class Replicator {
     // Release the writes that are waiting for this peer.
     this.#deps.progress.markDropped(peer.row);
     this.#peers.delete(id);
+    if (permanently || !peer.sender.idle) this.#lostWrites.note(id);
     if (permanently) this.#hints.discardFor(id);
   }
 
@@ -554,6 +563,14 @@ export class Replicator {
     while (lagging().length > 0 && clock.monotonicMs() < endMs) await sleep(timers, MAX_TICK_MS);
     const peers = lagging();
     if (peers.length > 0) log.warn({ peers, timeoutMs }, UNDELIVERED_MESSAGE);
+  }
+
+  /** Call after `stop`, once all writes are on disk and no more can arrive. */
+  onCleanShutdown(): void {
+    this.repairs.onCleanShutdown();
+    for (const id of this.#peers.keys()) if (this.#hints.needsRepair(id)) this.#lostWrites.note(id);
+    const hasUnsent = this.#feeds.some((feed) => feed.pendingBytes > 0);
+    if (this.#hintStore.isPersistent && !hasUnsent) this.#lostWrites.onCleanShutdown();
   }
 
   stop(): void {

@@ -679,7 +679,7 @@ class RunningNode implements Node {
     this.#listener?.close();
     this.#thread.stop();
     await this.#parts.dataLog?.close(() => {
-      if (haveThreadsStopped) this.#replicator?.repairs.onCleanShutdown();
+      if (haveThreadsStopped) this.#replicator?.onCleanShutdown();
     });
   }
 }

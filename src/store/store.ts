@@ -13,7 +13,7 @@ import {
 import { InputError, messageOf } from '../base/errors.js';
 import { systemRandom } from '../base/random.js';
 import { formatSize } from '../base/sizes.js';
-import { slotOf } from '../base/slot.js';
+import { SLOTS, slotOf } from '../base/slot.js';
 import {
   Arena,
   type ArenaHandle,
@@ -234,6 +234,15 @@ export class Store {
   takeCheckpoint(nowMs: number): number {
     const time = Math.floor(nowMs / CHECKPOINT_UNIT_MS);
     return Math.min(...this.arenas.map((arena) => arena.takeCheckpoint(time)));
+  }
+
+  /** The highest eviction watermark of any slot. */
+  get highestEvictedVersion(): bigint {
+    const highestIn = (arena: Arena): bigint => {
+      const at = arena.headerWord('H_WATERMARKS_AT')[0];
+      return new BigUint64Array(arena.handle.memory.buffer, at, SLOTS).reduce(higherVersion);
+    };
+    return this.hasEvicted ? this.arenas.map(highestIn).reduce(higherVersion) : 0n;
   }
 
   /** Whether any slot has an eviction watermark. */

@@ -14,7 +14,7 @@ import type { ClearBaseline, ClearBaselineStore } from '../../src/cluster/repair
 import type { ShutdownMarker } from '../../src/cluster/repair/rejoin/recoveryGate.js';
 import type { RepairStats } from '../../src/cluster/repair/repairStats.js';
 import type { OutboxLimits } from '../../src/cluster/replication/outbox.js';
-import { Replicator } from '../../src/cluster/replicator.js';
+import { Replicator, type ReplicatorDeps } from '../../src/cluster/replicator.js';
 import {
   createClusterState,
   type SharedClusterState,
@@ -111,6 +111,8 @@ export interface FullNodeDeps {
   readonly raft?: RaftDisk | 'memory' | undefined;
   /** Of the writes that it keeps for each peer. */
   readonly limits?: OutboxLimits | undefined;
+  /** Without these, its hints end with its process. */
+  readonly files?: Pick<ReplicatorDeps, 'hints' | 'hintMemoryBytes' | 'lossTimes'> | undefined;
   /** Slows down its replication to an address, but not the requests that it forwards. */
   readonly replicationDelayMs?: (address: string) => number;
   /** Sees the requests and calls that the core has run. */
@@ -208,6 +210,7 @@ export class FullNode implements Process {
       forwarder: () => this.#thread.forwarder,
       sendLocal: (request, callback) => this.#thread.pipeline.callLocal(request, callback),
       ...(deps.limits && { limits: deps.limits }),
+      ...deps.files,
       pipeline: () => this.#thread.pipeline,
       callLocalFrame: (frame, callback) => this.#thread.pipeline.callLocalFrame(frame, callback),
       shutdownMarker: volume,
@@ -317,7 +320,8 @@ export class FullNode implements Process {
     const [replicator, cluster] = [this.#replicator, this.#cluster];
     const threads = [this.#thread, ...this.#ioThreads];
     await drainNode({ clock: host.clock, threads, replicator, cluster }, config.drainMs);
-    if (volume.close()) replicator.repairs.onCleanShutdown();
+    if (this.#deps.files !== undefined) replicator.stop();
+    if (volume.close()) replicator.onCleanShutdown();
   }
 
   #startCluster(): ClusterNode {

@@ -115,6 +115,10 @@ export class LoggedVolume extends Volume {
     });
   }
 
+  get device(): MemoryDevice {
+    return this.#machine.device;
+  }
+
   #wake(): void {
     const nowMs = this.#host.clock.monotonicMs();
     if (this.#wakes.atMs !== nowMs) this.#wakes = { atMs: nowMs, count: 0 };

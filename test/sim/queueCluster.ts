@@ -2,6 +2,7 @@
 import { storedKey } from '../../src/base/databases.js';
 import { ignore } from '../../src/base/ignore.js';
 import type { Logger } from '../../src/base/logger.js';
+import { lossTimesFile } from '../../src/cluster/replication/lostWrites.js';
 import type { OutboxLimits } from '../../src/cluster/replication/outbox.js';
 import type { Config } from '../../src/config/config.js';
 import type { Flags } from '../../src/config/layers.js';
@@ -17,7 +18,7 @@ import { type Command, labelOf, type Queue } from '../support/queue/transactions
 import { parseFrame, plainValue, type RespValue } from '../support/respClient.js';
 import { simulatedConfig } from './config.js';
 import { type KeyState, peekKey, SILENT_LOG } from './dataNode.js';
-import { FullNode } from './fullNode.js';
+import { FullNode, type FullNodeDeps } from './fullNode.js';
 import { DATA_DIR, LoggedVolume } from './loggedVolume.js';
 import { addressOf } from './memberNode.js';
 import { type AcceptedConnection, TcpNetwork } from './tcpLinks.js';
@@ -56,6 +57,8 @@ export class SimulatedQueueCluster implements QueueCluster {
   readonly avoided = new Set<string>();
   /** For the nodes that start from now on. */
   limits: OutboxLimits | undefined;
+  /** If set, the nodes that start from now on keep this much of hints, in a file. */
+  hintMemoryBytes: number | undefined;
   /** Added to the delay of all replication links. */
   extraDelayMs = 0;
   /** Whether the cache evicts, which each owner does by itself. */
@@ -139,6 +142,7 @@ export class SimulatedQueueCluster implements QueueCluster {
       threads,
       volume,
       limits: this.limits,
+      files: this.#filesOf(volume),
       network: this.#network,
       log: this.#loggerOf(id),
       replicationDelayMs: (address) => this.extraDelayMs + (delaysMs.get(address) ?? 0),
@@ -149,6 +153,13 @@ export class SimulatedQueueCluster implements QueueCluster {
       this.#noteTopology(node);
       this.onTopology(id);
     });
+  }
+
+  #filesOf({ device }: LoggedVolume): FullNodeDeps['files'] {
+    const { hintMemoryBytes } = this;
+    if (hintMemoryBytes === undefined) return undefined;
+    const lossTimes = lossTimesFile(device, DATA_DIR);
+    return { hints: { device, folder: DATA_DIR }, hintMemoryBytes, lossTimes };
   }
 
   #noteTopology({ view }: FullNode): void {

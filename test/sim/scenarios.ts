@@ -15,6 +15,7 @@ import { runRaft } from './raftScenario.js';
 import { runRebalance } from './rebalanceScenario.js';
 import { runRelay } from './relayScenario.js';
 import { runRenewals } from './renewalsScenario.js';
+import { runReplaced } from './replacedScenario.js';
 import { runReplication } from './replicationScenario.js';
 import type { Report } from './report.js';
 import { runSiblings } from './siblingsScenario.js';
@@ -33,6 +34,7 @@ const SCENARIOS: Readonly<Record<string, Scenario>> = {
   replication: runReplication,
   edits: runEdits,
   renewals: runRenewals,
+  replaced: runReplaced,
   failover: runFailover,
   stale: runStale,
   siblings: runSiblings,

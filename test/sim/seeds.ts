@@ -14,6 +14,7 @@ const SEEDS: Readonly<Record<string, number>> = {
   replication: byTier({ ci: 2, nightly: 40 }),
   edits: byTier({ ci: 3, nightly: 30 }),
   renewals: byTier({ ci: 2, nightly: 100 }),
+  replaced: byTier({ ci: 3, nightly: 200 }),
   raft: byTier({ ci: 4, nightly: 300 }),
   strong: byTier({ ci: 2, nightly: 200 }),
   operator: byTier({ ci: 12, nightly: 200 }),

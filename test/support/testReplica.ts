@@ -58,6 +58,8 @@ export function batchSenderFor(rig: Rig): SendBatch {
   });
 }
 
+const NO_LOSSES = { evictedFromMs: undefined, lostUntilMs: 0, lostFor: [], hasHints: false };
+
 /** A store on the release core, with the handler that serves repair requests from peers. */
 export class TestReplica {
   readonly rig: Rig;
@@ -93,6 +95,7 @@ export class TestReplica {
     const deps = {
       ...this.#deps,
       checkpoints: { of: () => undefined },
+      forgetting: { report: () => NO_LOSSES },
       changeCount: () => this.rig.lane.changeCount(),
       onRepairRequested: ignore,
       onPeriodicRepair: ignore,

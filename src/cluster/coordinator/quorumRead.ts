@@ -9,7 +9,8 @@
  * Siblings are joined instead, and the result is sent to each owner that has anything else.
  *
  * An owner whose eviction watermark reaches the newest reported version may have evicted a newer
- * write that few owners had. The read then briefly waits for the remaining owners too.
+ * write that few owners had. The read then briefly waits for the remaining owners too. If only
+ * owners that may have missed writes have that version, it is a miss (`repair/forgetting.ts`).
  *
  * Requests carry the topology version that named the owners. A replica with a newer topology
  * responds VERSION_MISMATCH, because other nodes may have taken over the key and changed it. A
@@ -176,8 +177,11 @@ class QuorumRead {
 
   /** Whether an owner may have evicted a version newer than any that was reported. */
   #mayHaveEvictedNewer(): boolean {
-    const { version } = this.#newest() ?? {};
-    if (version === undefined) return false;
+    const { version } = resolveVersions(this.#replicas).newest ?? {};
+    return version !== undefined && this.#mayHaveEvicted(version);
+  }
+
+  #mayHaveEvicted(version: bigint): boolean {
     return this.#replicas.some(
       (replica) => replica.version === undefined && replica.evictionWatermark >= version,
     );
@@ -194,17 +198,29 @@ class QuorumRead {
   }
 
   #newest(): ReplicaResponse | undefined {
-    return resolveVersions(this.#replicas).newest;
+    return resolveVersions(this.#trusted()).newest;
+  }
+
+  /** The responses without the values that may have been replaced by an evicted write. */
+  #trusted(): ReplicaResponse[] {
+    const { view, progress } = this.#deps;
+    const mayBeStale = (id: string): boolean =>
+      !view.isInSync(id) ||
+      (id === view.self ? progress.replicaState.mayBeStale : progress.isPeerCatchingUp(id));
+    return this.#replicas.filter(
+      ({ id, version, tombstone }) =>
+        version === undefined || tombstone || !mayBeStale(id) || !this.#mayHaveEvicted(version),
+    );
   }
 
   #resolved(): ReplicaResponse | undefined {
-    return joinReplicas(this.#read.key, this.#newest(), this.#replicas);
+    return joinReplicas(this.#read.key, this.#newest(), this.#trusted());
   }
 
   #respond(): void {
     invariant(this.#required.size === 0, 'a quorum read waits for its required nodes');
     const newest = this.#resolved();
-    this.#read.onResolved?.([...this.#replicas]);
+    this.#read.onResolved?.(this.#trusted());
     this.#retry.end(responseOf(newest, this.#read), true);
     this.#readRepair(this.#replicas, newest);
   }

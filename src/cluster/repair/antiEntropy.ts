@@ -23,6 +23,7 @@ import type { Topology } from '../../topology/topology.js';
 import { RPC_TOPICS, type Rpc } from '../transport/rpc.js';
 import { Checkpoints, type CheckpointsDeps } from './checkpoints.js';
 import { CommitRepair } from './commitRepair.js';
+import { Forgetting, type ForgettingDeps } from './forgetting.js';
 import { HashTreeCache } from './hashTreeCache.js';
 import { RepairOperations, type RepairOperationsDeps } from './operations.js';
 import { CatchUpGate, type CatchUpGateDeps } from './rejoin/catchUpGate.js';
@@ -38,7 +39,8 @@ export interface RepairSchedulerDeps
   extends Runtime,
     CatchUpGateDeps,
     Omit<RepairClientDeps, 'stats'>,
-    Omit<RepairOperationsDeps, 'client' | 'trees' | 'checkpoints' | 'stats'>,
+    Omit<RepairOperationsDeps, 'client' | 'trees' | 'checkpoints' | 'stats' | 'forgetting'>,
+    Pick<ForgettingDeps, 'hints' | 'lostWrites'>,
     Pick<RepairHandlerDeps, 'changeCount' | 'clearVersions'>,
     Pick<CheckpointsDeps, 'checkpointStore' | 'walState' | 'hasKeptKeys'>,
     Omit<RecoveryGateDeps, 'repairAll'>,
@@ -94,6 +96,7 @@ export class RepairScheduler {
   readonly catchUpGate: CatchUpGate;
   readonly #trees: HashTreeCache;
   readonly #checkpoints: Checkpoints;
+  readonly #forgetting: Forgetting;
   readonly #commitRepair = new CommitRepair();
   readonly #peers = new Map<string, Peer>();
   /** Members that are down, with the epoch in which each went down. */
@@ -123,7 +126,10 @@ export class RepairScheduler {
     this.client = client;
     this.#trees = trees;
     this.#checkpoints = checkpoints;
-    this.operations = new RepairOperations({ ...deps, client, trees, checkpoints, stats });
+    const forgetting = new Forgetting({ ...deps, client, earlierPeers: checkpoints.peers });
+    this.#forgetting = forgetting;
+    const parts = { client, trees, checkpoints, stats, forgetting };
+    this.operations = new RepairOperations({ ...deps, ...parts });
     this.staleCheck = new StaleReplicaCheck({ ...deps, replicaState, client });
     this.catchUpGate = new CatchUpGate(deps);
     const repairAll = (): void => {
@@ -164,6 +170,7 @@ export class RepairScheduler {
       ...this.#deps,
       trees: this.#trees,
       checkpoints: this.#checkpoints,
+      forgetting: this.#forgetting,
       onRepairRequested: (peer) => this.schedule(peer),
       onPeriodicRepair: () => this.#joinPeriodicRepair(),
       // A node that started empty cannot vouch for deletions until it has recovered.

@@ -47,6 +47,8 @@ export interface CheckpointsDeps extends Pick<NodeContext, 'clock' | 'log' | 'vi
     | undefined;
   /** Whether the store has started with the keys that the node had, or counts them as evicted. */
   readonly hasKeptKeys: boolean;
+  /** Whether the store had no keys at the start, and so no outdated ones. */
+  readonly isEmpty: boolean;
   readonly changeCount: () => number;
   /** Whether no repair is running, or waits to run because of an event. */
   readonly isRepaired: () => boolean;
@@ -69,6 +71,9 @@ const VERSION_MARGIN_MS = 2_000;
 export class Checkpoints {
   readonly #deps: CheckpointsDeps;
   readonly #entries = new Map<string, Entry>();
+  /** By peer, the time of `completeUntilMs`. It stays true when the checkpoints are dropped. */
+  readonly #completeUntilMs = new Map<string, number>();
+  readonly #startMs: number;
   #scope = '';
   /** Increases when checkpoints are dropped, which also voids those that are being taken. */
   #epoch = 0;
@@ -87,7 +92,11 @@ export class Checkpoints {
     this.#deps = deps;
     const saved = deps.checkpointStore?.load();
     this.#scope = saved?.scope ?? '';
-    for (const { id, ...entry } of saved?.peers ?? []) this.#entries.set(id, entry);
+    this.#startMs = deps.isEmpty ? Math.floor(deps.clock.nowMs()) : 0;
+    for (const { id, ...entry } of saved?.peers ?? []) {
+      this.#entries.set(id, entry);
+      this.#completeUntilMs.set(id, entry.checkpoint * CHECKPOINT_UNIT_MS - this.#marginMs);
+    }
     if (!deps.hasKeptKeys) this.drop();
   }
 
@@ -109,6 +118,16 @@ export class Checkpoints {
     return entry?.run === run ? entry.checkpoint : entry?.afterRestart;
   }
 
+  /** The peers of which this node has had a checkpoint, in this run or the last. */
+  get peers(): string[] {
+    return [...this.#completeUntilMs.keys()];
+  }
+
+  /** The Unix time up to which no write that a peer has had can have left a stale copy here. */
+  completeUntilMs(id: string): number {
+    return Math.floor(Math.max(this.#startMs, this.#completeUntilMs.get(id) ?? 0));
+  }
+
   /** `epoch` and the Unix time `beganMs` are from before the peer took the checkpoint. */
   set(id: string, { run, checkpoint }: Checkpoint, epoch: number, beganMs: number): void {
     invariant(epoch <= this.#epoch, 'a checkpoint is from this epoch or an earlier one');
@@ -120,6 +139,7 @@ export class Checkpoints {
       'a peer that has restarted is asked for no fewer changes',
     );
     this.#entries.set(id, { run, checkpoint, afterRestart });
+    this.#completeUntilMs.set(id, timeMs);
     this.#hasChanged = true;
   }
 

@@ -10,6 +10,7 @@ import { inSyncOwners } from '../../topology/roles.js';
 import type { NodeContext } from '../replication/nodeContext.js';
 import type { SendBatch } from './batches.js';
 import type { Checkpoints } from './checkpoints.js';
+import type { Forgetting } from './forgetting.js';
 import type { HashTreeCache } from './hashTreeCache.js';
 import {
   isAmong,
@@ -35,7 +36,13 @@ import { TransferProgress } from './transferProgress.js';
 export interface RepairOperationsDeps extends Omit<NodeContext, 'random'> {
   readonly store: Pick<
     Store,
-    'arenas' | 'stats' | 'takeCheckpoint' | 'hasEvicted' | 'canQuotaRefuse' | 'geometry'
+    | 'arenas'
+    | 'stats'
+    | 'takeCheckpoint'
+    | 'hasEvicted'
+    | 'canQuotaRefuse'
+    | 'highestEvictedVersion'
+    | 'geometry'
   >;
   readonly sendLocalBatch: SendBatch;
   /** While this is true, the store would reject a peer's older keys, so none are fetched. */
@@ -43,6 +50,7 @@ export interface RepairOperationsDeps extends Omit<NodeContext, 'random'> {
   readonly client: RepairClient;
   readonly trees: HashTreeCache;
   readonly checkpoints: Checkpoints;
+  readonly forgetting: Forgetting;
   readonly stats: RepairStats;
 }
 
@@ -114,7 +122,9 @@ export class RepairOperations {
     const checkpoint = ageMs >= 0 && ageMs < CHECKPOINT_MAX_AGE_MS ? known : undefined;
     const { mayBeStale, isRecovering } = progress.replicaState;
     // If any repair pulled keys in use, peers would keep each other's in use forever.
-    const hasMissedNotices = (mayBeStale || view.mayHaveDiverged) && !status.isRecovering;
+    // Those pass the eviction watermark, so a peer that may have missed writes is no source.
+    const isSource = !status.isRecovering && view.isInSync(peer);
+    const hasMissedNotices = (mayBeStale || view.mayHaveDiverged) && isSource;
     const missed =
       checkpoint !== undefined && ageMs < USAGE_MAX_AGE_MS && !isRecovering ? 'changed' : 'all';
     return {
@@ -128,12 +138,14 @@ export class RepairOperations {
   }
 
   *repair(plan: RepairPlan, options: Omit<SessionOptions, keyof RepairPlan>): Task<RepairReport> {
-    const { stats } = this.#deps;
+    const { stats, checkpoints, forgetting } = this.#deps;
+    const sinceMs = checkpoints.completeUntilMs(plan.peer);
     // A peer that is recovering too may leave all the work to the next one.
     const onShare = plan.status.isRecovering
       ? undefined
       : this.progress.track('catchUp', plan.selection);
     const report = yield* this.#runSession({ ...plan, ...options, onShare });
+    report.complete &&= yield* attempt(forgetting.afterRepair(plan.peer, plan.selection, sinceMs));
     if (report.complete && report.deferredUntilMs === Number.POSITIVE_INFINITY) plan.onRepaired();
     if (report.complete) stats.runs++;
     if (report.complete && report.slots + report.repaired === 0) stats.equal++;

@@ -3,6 +3,7 @@ import type { ClearVersions } from '../../base/databases.js';
 import type { Store } from '../../store/store.js';
 import type { NodeContext } from '../replication/nodeContext.js';
 import type { Checkpoints } from './checkpoints.js';
+import type { Forgetting } from './forgetting.js';
 import type { HashTreeCache } from './hashTreeCache.js';
 import type { RepairKind, RepairRequest, RepairResponse } from './repairMessage.js';
 
@@ -16,6 +17,7 @@ export interface RepairHandlerDeps extends Pick<NodeContext, 'clock' | 'view' | 
   readonly onPeriodicRepair: () => void;
   /** The Unix time in milliseconds up to which this node knows of all deletions. */
   readonly deletionHorizonMs: () => number;
+  readonly forgetting: Pick<Forgetting, 'report'>;
   /** The latest clears that this node knows. */
   readonly clearVersions: () => ClearVersions;
   /** A number that changes when the store gains or loses an item, or is cleared. */
@@ -29,6 +31,7 @@ export function handleRepairRequest(
 ): RepairResponse<RepairKind> {
   if (request.kind === 'deletionHorizon') return Math.floor(deps.deletionHorizonMs());
   if (request.kind === 'clearVersion') return deps.clearVersions();
+  if (request.kind === 'losses') return deps.forgetting.report(from, request.sinceMs);
   if (request.kind === 'repair') {
     deps.onRepairRequested(from);
     return {};

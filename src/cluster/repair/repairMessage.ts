@@ -49,6 +49,8 @@ const REQUESTS = {
   deletionHorizon: field.struct({}),
   clearVersion: field.struct({}),
   keyCount: field.struct(topology),
+  /** Needs the feature `forgetting`. The sender has had all writes up to that Unix time. */
+  losses: field.struct({ sinceMs: field.count }),
 };
 
 const RESULTS = {
@@ -71,6 +73,17 @@ const RESULTS = {
   clearVersion: field.list(field.u8, version),
   /** Of the whole store. */
   keyCount: field.count,
+  /** See `forgetting.ts`. The times are Unix milliseconds. */
+  losses: field.struct({
+    /** Present if the receiver has evicted a write that was made at this time or later. */
+    evictedFromMs: field.optional(field.count),
+    /** The receiver may have lost writes for the sender that it had made up to this time. */
+    lostUntilMs: field.count,
+    /** All members for which it has lost writes in the time that was asked about. */
+    lostFor: field.list(field.u16, field.text()),
+    /** Whether it has yet to deliver hints to the sender. */
+    hasHints: field.flag,
+  }),
 };
 
 export const KINDS = Object.keys(REQUESTS);

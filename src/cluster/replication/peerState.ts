@@ -4,6 +4,7 @@ import type { Member } from '../../topology/topology.js';
 import type { ClusterView } from '../../topology/view.js';
 import { createWebSocketLink, type LinkFactory } from '../transport/peerLink.js';
 import type { ClockMonitor } from './clockMonitor.js';
+import type { LostWrites } from './lostWrites.js';
 import { MemberStream, type MemberStreamDeps } from './memberStream.js';
 import type { NodeContext } from './nodeContext.js';
 import type { OutboxLimits } from './outbox.js';
@@ -30,6 +31,7 @@ export interface PeerStateDeps
   readonly clocks: ClockMonitor;
   readonly failover: ReplicationFailover;
   readonly repairs: RepairTrigger;
+  readonly lostWrites: Pick<LostWrites, 'note'>;
 }
 
 /** Maximum bytes in flight and queued per peer. */
@@ -144,7 +146,13 @@ export class PeerState extends MemberStream {
   }
 
   protected requestRepair(callback: (isAcked: boolean) => void): void {
-    this.#deps.repairs.requestRepair(this.member.id, callback);
+    const { repairs, lostWrites } = this.#deps;
+    const { id } = this.member;
+    repairs.requestRepair(id, (isAcked) => {
+      // The hint buffer forgets the loss now, but the peer has yet to ask about it.
+      lostWrites.note(id);
+      callback(isAcked);
+    });
   }
 
   /** Handles a peer that has been down or unresponsive for too long. */

@@ -4,14 +4,15 @@
  *   BEHIND ─▶ read the key from the local store ─▶ MERGE ─▶ applied ─▶ its edits are acknowledged
  *
  * A key has one value on its way at a time, which stands for all edits up to its version. If this
- * node no longer has an edit, the edit counts as rejected. If it has evicted the key, it sends a
- * tombstone just below the edit, so that the peer does not serve the older collection.
+ * node no longer has an edit, the edit counts as rejected. It then sends a tombstone just below the
+ * edit, so that the peer does not serve the older value.
  *
  * An oversized collection takes long to copy, and would be out of date each time. So the edits that
  * the peer has refused meanwhile are sent again after it, before any new one.
  */
 import type { Clock } from '../../base/clock.js';
 import { higherVersion } from '../../base/databases.js';
+import { ignore } from '../../base/ignore.js';
 import { invariant } from '../../base/invariant.js';
 import { runTask, suspend, type Task } from '../../base/task.js';
 import type { ResponseCallback } from '../../pipeline/localClient.js';
@@ -124,8 +125,10 @@ export class WholeValues {
     const { clock, send, onRejected } = this.#deps;
     const local = decodeReplicaResponse('', response);
     const version = local?.version ?? 0n;
-    if (version < editVersion) onRejected(STATUS.BEHIND);
-    if (local?.isOversized) {
+    // After an eviction, this node may have been given an older copy again.
+    const isLost = local === undefined || version < editVersion;
+    if (isLost) onRejected(STATUS.BEHIND);
+    if (!isLost && local.isOversized) {
       this.copies++;
       runTask(this.#sendParts(behind), (sent) => {
         this.copies--;
@@ -135,10 +138,10 @@ export class WholeValues {
       });
       return;
     }
-    const request =
-      local?.version === undefined
-        ? tombstoneRequest(behind.key, editVersion - 1n, clock.nowMs())
-        : mergeRequest(behind.key, local, clock.nowMs());
+    const request = isLost
+      ? tombstoneRequest(behind.key, editVersion - 1n, clock.nowMs())
+      : mergeRequest(behind.key, local, clock.nowMs());
+    if (isLost && version > 0n) this.#deps.sendLocal(request, ignore);
     this.sentCount++;
     send(request, () => this.#finish(behind, higherVersion(version, editVersion)));
   }

@@ -39,7 +39,7 @@ function evictedUpTo(cursor: bigint): ResponseReader {
 }
 
 /** A read of a key owned by `a`, `b` and `c`. The nodes in `down` are unreachable. */
-function read(down = '', budgetBytes = 100) {
+function read(down = '', budgetBytes = 100, catchingUp = '') {
   const timers = new ManualTimers();
   const callbacks = new Map<string, ResponseCallback>();
   const versions: (bigint | undefined)[] = [];
@@ -48,13 +48,15 @@ function read(down = '', budgetBytes = 100) {
     self: 'd',
     memberOf: (id: string) => owners.find((owner) => owner.id === id),
     isAlive: (id: string) => !down.includes(id),
+    isInSync: () => true,
   };
   const forwarder = {
     canReach: () => true,
     request: ({ id }: Member, _: Uint8Array, __: number, callback: ResponseCallback) =>
       callbacks.set(id, callback),
   };
-  const deps = { view, forwarder, timers, progress: { countsForQuorum: true } };
+  const isPeerCatchingUp = (id: string): boolean => catchingUp.includes(id);
+  const deps = { view, forwarder, timers, progress: { countsForQuorum: true, isPeerCatchingUp } };
   const request: QuorumReadRequest = {
     key: Buffer.from('key'),
     flags: FLAG_WITH_META,
@@ -95,6 +97,16 @@ test('does not wait for an owner that is down, or slow for too long', () => {
   other.hear('b', evictedUpTo(NEW));
   other.hear('c', has(OLD));
   expect(other.versions).toEqual([OLD]);
+});
+
+test.each([
+  [NEW, undefined],
+  [0n, OLD],
+])('with a watermark of %i, the copy of an owner that catches up gives %s', (watermark, result) => {
+  const { versions, hear: respond } = read('a', 100, 'c');
+  respond('b', evictedUpTo(watermark));
+  respond('c', has(OLD));
+  expect(versions).toEqual([result]);
 });
 
 test('a majority suffices if no owner evicted a version as new', () => {

@@ -87,6 +87,8 @@ class Fixture {
       changeCount: () => this.a.rig.lane.changeCount(),
       isEmpty: false,
       hasKeptKeys: true,
+      hints: { countFor: () => 0, needsRepair: () => false },
+      lostWrites: { untilMs: () => 0, peersSince: () => [] },
       store: this.a.rig.store,
       connected: (id) => (id === 'b' ? peer : undefined),
     });

@@ -13,6 +13,7 @@ import { clearBaselineFile } from '../../../../src/cluster/repair/clearBaselineF
 import { lastContactFile } from '../../../../src/cluster/repair/rejoin/lastContactFile.js';
 import { shutdownMarkerFile } from '../../../../src/cluster/repair/rejoin/shutdownMarker.js';
 import { HintFile, readHints } from '../../../../src/cluster/replication/hints/hintFile.js';
+import { lossTimesFile } from '../../../../src/cluster/replication/lostWrites.js';
 import { tombstoneRequest } from '../../../../src/cluster/replication/replicaRequests.js';
 import { BackupReader } from '../../../../src/persistence/backup/backupReader.js';
 import { BackupWriter } from '../../../../src/persistence/backup/backupWriter.js';
@@ -252,6 +253,8 @@ function positionsRecord(): LogRecord {
   return readRecord(log.takeRecord() as Uint8Array);
 }
 
+const LOSS_TIMES = { allMs: START_MS, byPeer: [['10.0.0.1:7700', START_MS + 1] as const] };
+
 export const FILE_FORMATS: readonly Format[] = [
   {
     name: 'data-log',
@@ -350,6 +353,12 @@ export const FILE_FORMATS: readonly Format[] = [
         scope: CLUSTER,
         peers: [{ id: '10.0.0.1:7700', run: CLUSTER, checkpoint: 1_700_000_000 }],
       }),
+      'lost writes': fileSample(
+        'cluster.undelivered',
+        (folder) => lossTimesFile(systemDevice, folder).save(LOSS_TIMES),
+        (folder) => lossTimesFile(systemDevice, folder).take(),
+        LOSS_TIMES,
+      ),
       'remote contact': storeSample('cluster.remote.west', remoteContactFile, {
         clusterId: CLUSTER,
         timeMs: START_MS,

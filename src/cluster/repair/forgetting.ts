@@ -1,0 +1,195 @@
+/**
+ * When in doubt, forget. Repair brings a node the writes that it has missed, but only those that a
+ * peer still has. If the peer has evicted such a write, or its tombstone, nothing replaces the
+ * node's older copy. So each repair from a peer ends with this check:
+ *
+ *   the peer has evicted a write made since the last repair from it      (its eviction watermarks)
+ *   and some member may have lost a write for this node in that time     (`lostWrites.ts`)
+ *   ─▶ drop the older keys that the peer lacks, unless an owner that has missed nothing has them
+ *
+ * Both conditions are rare together, and a cache that is not full meets neither. A dropped key
+ * leaves no tombstone, because it may be valid. Keys are dropped before the repair counts, and so
+ * before a node that catches up becomes a master or passes its keys on.
+ */
+import { all, interrupt, pause, type Task } from '../../base/task.js';
+import { firstVersionAt, versionTimeMs } from '../../base/versionTime.js';
+import { OFFERS, type Selection, selectsNothing, walk } from '../../pipeline/walk.js';
+import { viewOf } from '../../protocol/bytes.js';
+import { STATUS } from '../../protocol/status.js';
+import { REQUEST_HEADER_BYTES } from '../../protocol/wire.js';
+import type { Store } from '../../store/store.js';
+import { hasFeature } from '../../topology/versions.js';
+import type { HintBuffer } from '../replication/hints/hintBuffer.js';
+import type { LostWrites } from '../replication/lostWrites.js';
+import type { NodeContext } from '../replication/nodeContext.js';
+import {
+  execute,
+  keyOf,
+  OFFER,
+  offerFrame,
+  purgeFrame,
+  requestsOf,
+  type SendBatch,
+  versionOf,
+} from './batches.js';
+import { isAmong } from './keySelection.js';
+import type { RepairClient } from './repairClient.js';
+import type { RepairResult } from './repairMessage.js';
+
+export interface ForgettingDeps extends Omit<NodeContext, 'random'> {
+  readonly client: Pick<RepairClient, 'isConnected' | 'request' | 'storeOf'>;
+  readonly sendLocalBatch: SendBatch;
+  readonly store: Pick<Store, 'highestEvictedVersion'>;
+  readonly hints: Pick<HintBuffer, 'countFor' | 'needsRepair'>;
+  readonly lostWrites: Pick<LostWrites, 'untilMs' | 'peersSince'>;
+  /** Whether the store had no keys at the start. */
+  readonly isEmpty: boolean;
+  /** The members that this node knew when it last ran. */
+  readonly earlierPeers: readonly string[];
+}
+
+type Losses = RepairResult<'losses'>;
+
+/** The writes that this node may have missed. The times are those of versions, in Unix ms. */
+interface Gap {
+  readonly fromMs: number;
+  readonly untilMs: number;
+  /** The other nodes that may have missed the same writes. */
+  readonly sharedWith: readonly string[];
+}
+
+/** Hints that take longer to arrive count as lost. */
+const HINT_WAIT = { polls: 100, intervalMs: 100 };
+
+export class Forgetting {
+  readonly #deps: ForgettingDeps;
+  readonly #startMs: number;
+  /** For each member that cannot be asked, the time up to which it may have made writes unseen. */
+  readonly #silentSinceMs = new Map<string, number>();
+
+  constructor(deps: ForgettingDeps) {
+    const { view, clock, progress } = deps;
+    this.#deps = deps;
+    this.#startMs = Math.floor(clock.nowMs());
+    for (const id of deps.earlierPeers) this.#silentSinceMs.set(id, this.#startMs);
+    let down = view.down;
+    for (const id of down) this.#silentSinceMs.set(id, this.#startMs);
+    view.onLiveness(() => {
+      for (const id of view.down.filter((it) => !down.includes(it))) {
+        // A member that stops in order first delivers its writes to those that are in sync.
+        const hasDelivered = view.isStopping(id) && !progress.replicaState.mayBeStale;
+        this.#silentSinceMs.set(id, hasDelivered ? 0 : clock.nowMs());
+      }
+      down = view.down;
+    });
+  }
+
+  /** This node's answer to a peer that has had all writes up to `sinceMs`. */
+  report(peer: string, sinceMs: number): Losses {
+    const { store, hints, lostWrites, isEmpty, clock, view } = this.#deps;
+    // A node that started empty knows nothing of earlier writes, so what it lacks proves nothing.
+    const fromMs = isEmpty ? Math.max(sinceMs, this.#startMs) : sinceMs;
+    const evicted = store.highestEvictedVersion;
+    const unreported = view.peerIds.filter((id) => hints.needsRepair(id));
+    return {
+      evictedFromMs: evicted > 0n && evicted >= firstVersionAt(fromMs) ? fromMs : undefined,
+      lostUntilMs: unreported.includes(peer) ? Math.ceil(clock.nowMs()) : lostWrites.untilMs(peer),
+      lostFor: [...new Set([...unreported, ...lostWrites.peersSince(sinceMs)])],
+      hasHints: hints.countFor(peer) > 0,
+    };
+  }
+
+  /**
+   * Call it after a repair of `selection` from a peer. Before that repair, this node had the peer's
+   * keys up to `sinceMs`. Is interrupted if a node that it needs does not answer.
+   */
+  *afterRepair(peer: string, selection: Selection, sinceMs: number): Task {
+    const { view, log } = this.#deps;
+    const { topology } = view;
+    if (!topology || !hasFeature(topology, 'forgetting') || selectsNothing(selection)) return;
+    const { evictedFromMs } = (yield* this.#ask(peer, sinceMs)) ?? interrupt();
+    if (evictedFromMs === undefined) return;
+    const gap = yield* this.#findGap(evictedFromMs);
+    if (gap.untilMs <= gap.fromMs) return;
+    let dropped = 0;
+    const dropFrom = (frame: Uint8Array) => this.#dropUnconfirmed(peer, frame, gap);
+    yield* walk(this.#deps.sendLocal, selection, OFFERS, function* ({ frame }) {
+      dropped += yield* dropFrom(frame);
+    });
+    if (view.topology?.epoch !== topology.epoch) interrupt();
+    if (dropped > 0) log.info({ peer, dropped }, 'dropped keys whose newer writes may be lost');
+  }
+
+  *#ask(id: string, sinceMs: number): Task<Losses | undefined> {
+    const { client } = this.#deps;
+    const losses =
+      client.isConnected(id) && (yield* client.request<'losses'>(id, { kind: 'losses', sinceMs }));
+    return typeof losses === 'object' ? losses : undefined;
+  }
+
+  /** Hints tell this node of its missed writes key by key, so they are worth waiting for. */
+  *#askAfterHints(id: string, sinceMs: number): Task<Losses | undefined> {
+    const { timers, clock } = this.#deps;
+    for (let polls = 0; ; polls++) {
+      const losses = yield* this.#ask(id, sinceMs);
+      if (!losses?.hasHints) return losses;
+      if (polls === HINT_WAIT.polls) return { ...losses, lostUntilMs: clock.nowMs() };
+      yield* pause(timers, HINT_WAIT.intervalMs);
+    }
+  }
+
+  /** Any member may have run a write, so all are asked. */
+  *#findGap(fromMs: number): Task<Gap> {
+    const { view, clock, progress } = this.#deps;
+    const { peerIds } = view;
+    const answers = yield* all(peerIds.map((id) => this.#askAfterHints(id, fromMs)));
+    const times = peerIds.map((id, n) => {
+      const answer = answers[n];
+      if (answer !== undefined) this.#silentSinceMs.delete(id);
+      return answer?.lostUntilMs ?? (view.isAlive(id) ? clock.nowMs() : 0);
+    });
+    // This node may itself have lost writes that it had acknowledged to their senders.
+    const ownMs = progress.replicaState.mayHaveLostWrites ? this.#startMs : 0;
+    const untilMs = Math.max(ownMs, ...times, ...this.#silentSinceMs.values());
+    return { fromMs, untilMs, sharedWith: answers.flatMap((it) => it?.lostFor ?? []) };
+  }
+
+  /** Checks a page of this node's keys, given as offers. Returns the number that it has dropped. */
+  *#dropUnconfirmed(peer: string, page: Uint8Array, gap: Gap): Task<number> {
+    const { view, progress, client, sendLocalBatch } = this.#deps;
+    const older = requestsOf(page).filter((it) => versionTimeMs(versionOf(it)) <= gap.untilMs);
+    const verdicts = yield* this.#offer(peer, offersAtLeast(older, firstVersionAt(gap.fromMs)));
+    const doubtful = new Set(older.filter((_, n) => verdicts[n] === OFFER.evicted));
+    const isWitness = (id: string): boolean =>
+      id !== peer &&
+      client.isConnected(id) &&
+      !progress.isPeerCatchingUp(id) &&
+      !gap.sharedWith.includes(id);
+    for (const id of view.inSyncPeerIds.filter(isWitness)) {
+      const held = [...doubtful].filter((it) => isAmong(view.groupsOf(keyOf(it))[0], id));
+      const statuses = yield* this.#offer(id, offerFrame(held));
+      for (const [n, it] of held.entries()) if (statuses[n] === OFFER.equal) doubtful.delete(it);
+    }
+    const results = yield* execute(sendLocalBatch, purgeFrame([...doubtful]));
+    // NOT_FOUND means that the key has been written or removed meanwhile.
+    if (results.some((it) => it !== STATUS.OK && it !== STATUS.NOT_FOUND)) interrupt();
+    return results.filter((it) => it === STATUS.OK).length;
+  }
+
+  *#offer(id: string, frame: Uint8Array): Task<Uint8Array> {
+    const statuses = yield* execute(this.#deps.client.storeOf(id).sendBatch, frame);
+    const verdicts: readonly number[] = Object.values(OFFER);
+    return statuses.every((it) => verdicts.includes(it)) ? statuses : interrupt();
+  }
+}
+
+/**
+ * Raises the versions of offers to `lowest`. The receiver then reports a key as evicted only if it
+ * may have evicted a write of that key from the time of the gap.
+ */
+function offersAtLeast(offers: readonly Uint8Array[], lowest: bigint): Uint8Array {
+  const frame = offerFrame(offers);
+  for (const offer of requestsOf(frame))
+    if (versionOf(offer) < lowest) viewOf(offer).setBigUint64(REQUEST_HEADER_BYTES, lowest, true);
+  return frame;
+}
