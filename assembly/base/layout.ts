@@ -214,6 +214,8 @@ export const H_QUOTAS: u32 = 2816;
 export const H_ALWAYS_DURABLE: u32 = 2824;
 /** Written by the host: the factor by which a merge may exceed a quota, an f32. */
 export const H_QUOTA_SLACK: u32 = 2828;
+/** A mask, a u32: see `incompleteDatabases.ts`. */
+export const H_INCOMPLETE_DATABASES: u32 = 2868;
 /** Written by the host, a u32: see `readOnly.ts`. */
 export const H_READ_ONLY_DATABASES: u32 = 2872;
 /** One u64 per database: see `evictionWatermark.ts`. */

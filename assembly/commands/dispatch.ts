@@ -36,6 +36,7 @@ import { get, offer, readNotice } from "./get";
 import { incr } from "./incr";
 import { fill, lease } from "./lease";
 import { merge } from "./merge";
+import { mayMiss, removeIfMissed } from "./missedWrite";
 import { ping } from "./ping";
 import { purge } from "./purge";
 import { readPart } from "./readPart";
@@ -43,7 +44,7 @@ import {
   deadlineMs, field, flags, has, isExpiryValid, keyAt, keyLength, kind, level, namespace_,
   reservedByte, valueLength,
 } from "./request";
-import { DONE, LOCKED, respondStatus } from "./response";
+import { DEFERRED, DONE, LOCKED, respondStatus } from "./response";
 import { scan } from "./scan";
 import { set } from "./set";
 import { STUB_REQUEST_PREFIX, dropStub, locate, promote } from "./tier";
@@ -137,10 +138,20 @@ export function dispatch(op: u32, hash: u64, permissions: u32, arrivalMs: u32): 
   if (status != STATUS_OK) return reject(op, status);
   if (!awaitCommits(op, hash)) return LOCKED;
   setSeesRetained(hasExpiryHorizon() && isForCopy(op));
-  const outcome = run(op, hash, permissions);
+  const outcome = mayMiss(op) ? runOrRemove(op, hash, permissions) : run(op, hash, permissions);
   setSeesRetained(false);
   endKeyWrite();
   if (isSampled(hash) && outcome == DONE) sampleResult(op, hash);
+  return outcome;
+}
+
+/** The delete comes first, because a request that has responded cannot be deferred. */
+function runOrRemove(op: u32, hash: u64, permissions: u32): u32 {
+  if (!removeIfMissed(hash)) return DEFERRED;
+  const wasAlive = current != 0;
+  const outcome = run(op, hash, permissions);
+  // Another lane may have evicted the value between the two lookups.
+  if (wasAlive && current == 0) removeIfMissed(hash);
   return outcome;
 }
 

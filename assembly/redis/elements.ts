@@ -26,7 +26,7 @@ import { charge, chargeBytes, temporary } from "./context";
 import { findOrAdd } from "./dictionary";
 import {
   AGAIN, READ, WRITE, WRONG_TYPE, edit, foreignArena, kind, open, openContents, put, remove,
-  removeIfEvicted, removedCount, selectKey, statedSize,
+  removedCount, selectKey, statedSize,
 } from "./keyspace";
 import { argumentAt, argumentCount, argumentLength } from "./parser";
 import { fail, replyBulk, replyInteger, replyStrings } from "./reply";
@@ -419,7 +419,6 @@ export function replyPacked(count: u32): void {
 /** HDEL, SREM and ZREM. */
 export function removeArguments(collectionType: u32): void {
   if (!openTyped(1, collectionType, WRITE)) {
-    removeIfEvicted();
     replyInteger(0);
     return;
   }

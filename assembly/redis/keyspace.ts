@@ -7,9 +7,7 @@
  * (`transaction.ts`). For a key of another arena, each call is passed on to that arena's instance.
  */
 import { copyVectors } from "../base/bytes";
-import {
-  COUNTER_EVICTED_POLICY, COUNTER_GET_MISS, COUNTER_GET_OK, count, countTotal,
-} from "../base/counters";
+import { COUNTER_GET_MISS, COUNTER_GET_OK, count } from "../base/counters";
 import { PREFIX_BYTES, PREFIX_MARK, prefixLength } from "../base/database";
 import {
   FEED_LOG, FEED_PEERS, H_ALWAYS_DURABLE, H_FEED_CONSUMERS, packedBytesMax, pageBytes, pageShift,
@@ -35,7 +33,7 @@ import { isStub, stubLength } from "../memory/stub";
 import { HEAD_BYTES, isTree } from "../memory/treeNode";
 import { nowMs } from "../memory/version";
 import { EVENTS_ALL, EVENTS_GENERIC } from "../table/events";
-import { evictionWatermark } from "../table/evictionWatermark";
+import { isIncomplete } from "../table/incompleteDatabases";
 import { countWaiters } from "../table/waiters";
 import { onHit } from "../policy/policy";
 import { buildCost } from "../collection/build";
@@ -47,6 +45,7 @@ import {
 } from "../collection/operations";
 import { passCost } from "../collection/packedCollection";
 import { scratchEnd } from "../commands/collectionAccess";
+import { mayHideValue } from "../commands/missedWrite";
 import { TTL_MS_MAX } from "../commands/request";
 import { scratchAt } from "../commands/response";
 import { CONFLICT, beginWrite, current, grantSlack, lookUp, present } from "../commands/write";
@@ -69,7 +68,9 @@ import {
 } from "./parser";
 import { addToReadSet, closeReadSet, hasRoomInReadSet } from "./readSet";
 import { fail, failWithNumber, replyBulk, reserveBulk } from "./reply";
-import { GROWS, IS_INTERNAL, LOOKS_UP, OPENS_ONCE, WRITES, firstKey, rowFlags } from "./table";
+import {
+  BLOCKS, GROWS, IS_INTERNAL, LOOKS_UP, OPENS_ONCE, WRITES, firstKey, hasSeveralKeys, rowFlags,
+} from "./table";
 import {
   CORRUPT, Entry, IS_REVEALED, IS_TOUCH, IS_WHOLE, IS_WRITTEN, PACKED_OPERATIONS_MAX, PASSES_MAX,
   USES_SLACK, adoptCurrent, checkDraftUnused, checkResult, countPasses, currentWitness, editEntry,
@@ -104,6 +105,8 @@ const IS_LOOKUP: u32 = 8;
 const REVEALS: u32 = 16;
 /** A hash whose fields have all expired exists too. */
 export const AS_STORED: u32 = 32;
+/** See `isTarget`. */
+const IS_TARGET: u32 = 64;
 
 /** The operations of `serveForeignKey`. */
 const OPEN: u32 = 0;
@@ -144,6 +147,8 @@ let entry: Entry = changetype<Entry>(0);
 /** Without the staging area, a command looks its key up once, and its write depends on that. */
 let isLookedUp: bool = false;
 let isCollectionOpen: bool = false;
+/** Whether such a command has found its key absent, and an evicted value may be the reason. */
+let hasMissed: bool = false;
 /** A command may read an argument twice in a row, which is one lookup. */
 let lastLookup: u32 = 0;
 
@@ -154,7 +159,7 @@ export function beginCommand(usesStagingArea: bool): void {
   beginWrite();
   resetEventName();
   isStaging = usesStagingArea;
-  isLookedUp = isBlocked = false;
+  isLookedUp = isBlocked = hasMissed = false;
   hits = misses = lastLookup = 0;
 }
 
@@ -232,6 +237,7 @@ export function open(n: u32, access: u32): bool {
   inline.always(selectKey(n, access));
   if ((access & READ) != 0 && (rowFlags & LOOKS_UP) != 0 && n != lastLookup) access |= IS_LOOKUP;
   if ((rowFlags & (WRITES | IS_INTERNAL)) == 0) access |= REVEALS;
+  else if (isTarget(n, access)) access |= IS_TARGET;
   assert((rowFlags & OPENS_ONCE) == 0 || ((access & IS_LOOKUP) != 0 && n > lastLookup));
   if (foreignArena < 0) inline.always(find(access));
   else ask(OPEN, access, 0, 0, 0);
@@ -272,6 +278,7 @@ function find(access: u32): void {
   }
   exists = item != 0;
   kind = exists ? itemKind(item) : 0;
+  if (!exists && (access & IS_TARGET) != 0) noteMiss();
   if (kind == TYPE_EXPIRING_HASH && (access & AS_STORED) == 0) hideIfExpired();
   if ((access & IS_LOOKUP) == 0 || isInStagingArea(item)) return;
   count(exists ? COUNTER_GET_OK : COUNTER_GET_MISS);
@@ -428,6 +435,7 @@ function openForeign(type: u32, isWhole: bool): bool {
 
 function beginWriting(): void {
   assert(rowFlags & WRITES);
+  hasMissed = false;
   checkAccess(WRITE);
   if (readOnlyStatus != STATUS_OK) refuseWithStatus(readOnlyStatus);
 }
@@ -614,17 +622,33 @@ function removeValue(): void {
 }
 
 /**
- * For a command that was to remove data from the open key, and has found it absent. If it may have
- * been evicted, a restart or a failover must not bring that data back.
+ * Whether the command would change argument `n` if it existed (`commands/missedWrite.ts`). That is
+ * not so for a key that it only computes its result from, or waits for.
  */
-export function removeIfEvicted(): void {
-  if ((atomic.load<u32>(H_FEED_CONSUMERS) & (FEED_LOG | FEED_PEERS)) == 0) return;
-  if (readOnlyStatus != STATUS_OK || foreignArena >= 0) return;
-  if (isStaging) lookUp(hash, keyAt, keyLength);
-  if (present != 0) return;
-  const mayBeEvicted = countTotal(COUNTER_EVICTED_POLICY) != 0
-    || evictionWatermark(hash, keyAt, keyLength) != 0;
-  if (mayBeEvicted) remove();
+function isTarget(n: u32, access: u32): bool {
+  if (rowFlags & (IS_INTERNAL | BLOCKS)) return false;
+  if (access & WRITE) return true;
+  const isSource = (rowFlags & LOOKS_UP) != 0 && (n != firstKey || hasSeveralKeys());
+  return (access & READ) != 0 && !isSource && (!hasMode(MODE_LIMITS) || isInScope(n, true));
+}
+
+/** A staged removal gives way to a later write of the key. Any other has to wait for the end. */
+function noteMiss(): void {
+  if (!isIncomplete(database())) return;
+  if (!isStaging) hasMissed = mayHideValue();
+  else if ((entry.state & IS_WRITTEN) == 0) {
+    lookUp(hash, keyAt, keyLength);
+    if (mayHideValue()) removeValue();
+  }
+}
+
+/** Ends a command that may write: deletes its only key, if it has missed and not written that. */
+@inline
+export function removeIfMissed(): void {
+  if (!hasMissed) return;
+  selectKey(firstKey, WRITE);
+  remove();
+  noteCommandEnd();
 }
 
 /**

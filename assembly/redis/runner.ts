@@ -48,7 +48,9 @@ import {
   workspace,
 } from "./context";
 import { publishEvents } from "./events";
-import { beginCommand, hashArgument, hits, isBlocked, isStaging, misses } from "./keyspace";
+import {
+  beginCommand, hashArgument, hits, isBlocked, isStaging, misses, removeIfMissed,
+} from "./keyspace";
 import { refusalOfCommand } from "./limits";
 import {
   OUTCOME_BLOCKED, OUTCOME_CONFLICT, OUTCOME_DONE, OUTCOME_FOR_HOST, OUTCOME_MALFORMED,
@@ -249,6 +251,7 @@ function runUnderLease(): void {
     if (isReadOnlyDatabase(database())) refuseWithStatus(STATUS_UNAVAILABLE);
   }
   runRow();
+  removeIfMissed();
 }
 
 /** Runs the selected command, whose first key is in this arena, as a transaction of its own. */

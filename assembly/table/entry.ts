@@ -32,6 +32,7 @@ import { beginRevival, endRevival } from "./chainDatabases";
 import { ENTRY_STAMP, newStamp } from "./changeStamp";
 import { EVENTS_EXPIRED, hasEvents, notifyRemoval } from "./events";
 import { raiseWatermark } from "./evictionWatermark";
+import { noteEviction } from "./incompleteDatabases";
 import { countInSlot } from "./keyCounts";
 import { noteLostBuild } from "./lostBuilds";
 import { joinRegion, leaveRegion } from "./regionCounts";
@@ -193,10 +194,13 @@ export function replaceEntry(at: u32, entry: u64, hash: u64, item: u32, samePage
  */
 @inline
 export function removeEntry(at: u32, entry: u64, hash: u64, version: u64): bool {
-  raiseWatermark(entryItem(entry));
-  if (!dropEntry(at, entry, hash, version)) return false;
+  const item = entryItem(entry);
   // Only a delete has a version of its own, and its command reports it.
-  if (version == itemVersion(entryItem(entry))) notifyRemoval(entryItem(entry));
+  const isDelete = version != itemVersion(item);
+  raiseWatermark(item);
+  if (!isDelete) noteEviction(item);
+  if (!dropEntry(at, entry, hash, version)) return false;
+  if (!isDelete) notifyRemoval(item);
   return true;
 }
 

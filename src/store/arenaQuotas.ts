@@ -145,6 +145,11 @@ export class ArenaQuotas {
     Atomics.and(this.#words, this.#indexOf('H_ALWAYS_DURABLE'), databases);
   }
 
+  /** Records that the log or a peer may have values of these databases that the arena lacks. */
+  markIncomplete(databases: number): void {
+    Atomics.or(this.#words, this.#indexOf('H_INCOMPLETE_DATABASES'), databases);
+  }
+
   /** Usage is counted in any case. */
   enforce(on: boolean): void {
     this.#publish(this.all, on);

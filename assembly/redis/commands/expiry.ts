@@ -2,7 +2,7 @@
 import { sumOverflows } from "../../base/decimal";
 import { nowMs } from "../../memory/version";
 import { integerArgument, optionBit } from "../arguments";
-import { READ, WRITE, exists, expire, expiryMs, open, removeIfEvicted } from "../keyspace";
+import { READ, WRITE, exists, expire, expiryMs, open } from "../keyspace";
 import { argumentAt, argumentCount, argumentLength } from "../parser";
 import { appendQuoted, beginError, fail, replyInteger, throwError } from "../reply";
 import { AS_TOUCH, ONE_KEY, READS, WRITES, beginGroup, command, failNaming } from "../table";
@@ -62,8 +62,8 @@ function setExpiry(unit: u32): void {
   const conditions = parseConditions();
   const expiry = toUnixMs(integerArgument(2), unit);
   let refusing: u32 = 0;
-  if (!open(1, conditions & (GT | LT) ? READ : WRITE)) removeIfEvicted();
-  else if (expiryMs == 0) refusing = XX | GT;
+  open(1, conditions & (GT | LT) ? READ : WRITE);
+  if (expiryMs == 0) refusing = XX | GT;
   else refusing = NX | (expiry <= i64(expiryMs) ? GT : 0) | (expiry >= i64(expiryMs) ? LT : 0);
   const isSet = exists && (conditions & refusing) == 0;
   if (isSet) expire(u64(max<i64>(expiry, 1)));

@@ -15,8 +15,7 @@ import {
 import { nameEvent, notify, silenceWrites } from "../events";
 import { fieldOfArgument, foundDeadline, openFields, storeFields } from "../fieldChanges";
 import {
-  AGAIN, AS_STORED, READ, WRITE, editedCount, exists, kind, open, removeElements, removeIfEvicted,
-  writeAsTouch,
+  AGAIN, AS_STORED, READ, WRITE, editedCount, exists, kind, open, removeElements, writeAsTouch,
 } from "../keyspace";
 import { argumentAt, argumentCount, argumentLength } from "../parser";
 import {
@@ -137,7 +136,6 @@ function eventOf(deadline: f64): string {
 function storeDeadlines(deadline: f64): void {
   nameEvent(eventOf(deadline));
   if (exists) storeFields();
-  else if (deadline != Infinity) removeIfEvicted();
 }
 
 function setDeadlines(unit: u32): void {
@@ -223,7 +221,6 @@ function hsetEx(): void {
   replyInteger(1);
   silenceWrites();
   const hasWritten = storeFields();
-  if (!hasWritten && !exists) removeIfEvicted();
   notify(1, EVENTS_HASH, "hset");
   if (options & TIME_OPTIONS) notify(1, EVENTS_HASH, eventOf(optionDeadline));
   if (optionDeadline > f64(nowMs)) return;

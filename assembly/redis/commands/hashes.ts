@@ -13,7 +13,7 @@ import {
 } from "../elements";
 import { nameEvent } from "../events";
 import { isInfinite, zero } from "../floats";
-import { AGAIN, READ, WRITE, addedCount, exists, kind, removeIfEvicted } from "../keyspace";
+import { AGAIN, READ, WRITE, addedCount, exists, kind } from "../keyspace";
 import { argumentAt, argumentCount, argumentLength } from "../parser";
 import { fail, replyArray, replyBulk, replyInteger, replyMap, replyNull, replyOk } from "../reply";
 import { ADDS, ONE_KEY, READS, REMOVES, beginGroup, command, failArity } from "../table";
@@ -134,7 +134,6 @@ function hgetDel(): void {
   }
   nameEvent("hdel");
   if (exists) applyEdit();
-  else removeIfEvicted();
 }
 
 function hget(): void {

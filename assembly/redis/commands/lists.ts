@@ -20,7 +20,7 @@ import {
 } from "../elements";
 import { nameEvent, notify } from "../events";
 import {
-  AGAIN, READ, WRITE, editedCount, exists, expiryMs, removeElements, removeIfEvicted, selectKey,
+  AGAIN, READ, WRITE, editedCount, exists, expiryMs, removeElements, selectKey,
 } from "../keyspace";
 import { argumentCount, argumentLength } from "../parser";
 import { storeRemainder } from "../remainder";
@@ -234,8 +234,11 @@ function lrange(): void {
 
 function ltrim(): void {
   const kept = openRange(WRITE);
-  if (!exists) removeIfEvicted();
-  else if (kept == 0) removeElements();
+  if (!exists) {
+    replyOk();
+    return;
+  }
+  if (kept == 0) removeElements();
   // Redis reports an LTRIM even if it removes nothing.
   else if (kept == elementCount()) notify(1, EVENTS_LIST, "ltrim");
   else if (!storeRemainder(kept, rangeFrom)) dropOutsideRange();
@@ -259,8 +262,9 @@ function lrem(): void {
   const count = negatableInteger(2);
   const size = openElements(1, TYPE_LIST, READ);
   let removed: u32 = 0;
-  if (!exists) removeIfEvicted();
-  else removed = isTreeOpen ? removeMatches(count, size) : rewriteWithoutMatches(count, size);
+  if (exists) {
+    removed = isTreeOpen ? removeMatches(count, size) : rewriteWithoutMatches(count, size);
+  }
   replyInteger(removed);
 }
 

@@ -11,7 +11,7 @@ import { refuseWithStatus } from "../context";
 import { findOrAdd, isAdded, newDictionary } from "../dictionary";
 import { addArgument, beginString, bufferLength, stringBytes } from "../elements";
 import { notify } from "../events";
-import { READ, WRITE, exists, removeIfEvicted } from "../keyspace";
+import { READ, WRITE, exists } from "../keyspace";
 import { collectionBytesLimit, valueBytesLimit } from "../limits";
 import { argumentAt, argumentCount, argumentLength } from "../parser";
 import {
@@ -198,7 +198,6 @@ function putEntry(id: Id, first: u32): void {
 /** For a command that removes entries. Replies with 0 if the stream is absent. */
 function openForRemoval(): bool {
   if (openStream(1, WRITE)) return true;
-  removeIfEvicted();
   replyInteger(0);
   return false;
 }

@@ -11,7 +11,7 @@ import { chargeBytes, workspace } from "../context";
 import { nameEvent, notify } from "../events";
 import {
   NO_MISS, READ, WRITE, WRONG_TYPE, exists, expire, expiryMs, kind, notifyExpiry, open, put,
-  remove, removeIfEvicted, selectKey,
+  remove, selectKey,
 } from "../keyspace";
 import { valueBytesLimit } from "../limits";
 import { argumentAt, argumentCount, argumentLength } from "../parser";
@@ -174,7 +174,6 @@ function getSet(): void {
 function getDel(): void {
   get();
   if (exists) remove();
-  else removeIfEvicted();
 }
 
 function getEx(): void {
@@ -197,7 +196,6 @@ function delEx(): void {
 
 function removeIf(isRemoved: bool): void {
   if (isRemoved) remove();
-  else if (!exists) removeIfEvicted();
   replyInteger(i64(isRemoved));
 }
 

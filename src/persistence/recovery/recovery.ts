@@ -185,8 +185,13 @@ export async function recover(deps: RecoveryDeps): Promise<RecoveryResult> {
     attempt.store.enforceQuotas(true);
     attempt.restoreVersions();
     const result = attempt.result();
-    // The log has keys that were not loaded, so their deletes must not be skipped.
-    for (const { quotas } of result.store.arenas) quotas.limitAlwaysDurable(result.hasAllOf);
+    // The log has keys that were not loaded, so neither their deletes nor the writes that miss
+    // them must be skipped. Peers may also have evicted keys that compaction has dropped here.
+    const evicting = deps.residents?.databases.flatMap(({ evicted }, n) => (evicted > 0 ? n : []));
+    for (const { quotas } of result.store.arenas) {
+      quotas.limitAlwaysDurable(result.hasAllOf);
+      quotas.markIncomplete((ALL_DATABASES & ~result.hasAllOf) | maskOf(evicting ?? []));
+    }
     return { ...result, tookMs: deps.clock.monotonicMs() - startMs };
   }
   throw new Error('recovery failed: every attempt to load the log caused evictions');

@@ -57,6 +57,7 @@ it('what a command found evicted does not return with more memory', async () => 
     ['sadd d m', 'srem d m'],
     ['zadd e 1 m', 'zrem e m'],
     ['rpush f x', 'lrem f 0 x'],
+    ['set g old', 'set g new xx'],
   ] as const;
   for (const [write] of [...cases, ['set untouched 1']]) await sendCall(socket, write);
   const padding = 'x'.repeat(8000);
@@ -67,7 +68,7 @@ it('what a command found evicted does not return with more memory', async () => 
   for (const [, removal] of cases) expect(await sendCall(socket, removal)).toMatch(/^(:0|\$-1)$/);
   await server.stop('SIGKILL');
   const [, after] = await startDurable('--memory', '128mb', '--max-value', '64kb');
-  expect(await sendCall(after, 'exists a b c d e f', 'exists untouched')).toBe(':0 :1');
+  expect(await sendCall(after, 'exists a b c d e f g', 'exists untouched')).toBe(':0 :1');
 });
 
 it.each(byTier({ ci: ['multi-master'], nightly: ['multi-master', 'primary-replica', 'chain'] }))(
