@@ -41,6 +41,8 @@ it('a write at another owner wins over the last one of a master whose clock was 
   while (statuses.length === 0) world.run(0.1);
   expect(fleet.node('b').peek(key).value).not.toBe('first');
   fleet.kill('a');
+  // A write that is sent before the link has closed would have an unknown outcome.
+  world.run(5);
   client.receive(requestFrame({ id: 2, opcode: OP_SET, key, value: 'second' }));
   world.run(300);
   expect(statuses).toEqual([STATUS.OK, STATUS.OK]);
@@ -66,7 +68,7 @@ it('a node whose link fails while it passes on a probe reports that the target i
   expect(statuses).toEqual([STATUS.NO_MASTER]);
 });
 
-it('forwarded native writes are repeated in order once a frozen owner is demoted', () => {
+it('a write that a frozen owner has not answered is not repeated, and undoes no later one', () => {
   const fleet = new Fleet('abc', { hasDataDir: true, settings: { replicas: 2 } });
   const { world } = fleet;
   const { view } = fleet.node('b');
@@ -85,7 +87,7 @@ it('forwarded native writes are repeated in order once a frozen owner is demoted
   world.host('a').pause(Number.POSITIVE_INFINITY);
   set('22', SECOND_MS);
   set('333', 4 * SECOND_MS);
-  expect(statuses).toEqual(Array(3).fill(STATUS.OK));
+  expect(statuses).toEqual([STATUS.OK, STATUS.OUTCOME_UNKNOWN, STATUS.OK]);
   world.host('a').resume();
   fleet.expectHealthy('abc');
   world.run(5 * SECOND_MS);
@@ -162,18 +164,28 @@ describe('while a master is cut off, and not declared dead', () => {
     await run(100);
     cluster.setFailed(['a']);
     await run(2 * SECOND_MS);
-    expect(await socket.read()).toBe('$3 old +OK');
+    expect(await socket.read()).toMatch(/^\$3 old -ERR the write was not confirmed/);
   });
 
-  it('an unanswered MSET is repeated at the successors', async () => {
+  it('an unanswered MSET has an unknown outcome', async () => {
     const { cluster, socket, run, cut } = await start();
     cut();
     socket.write(['mset', ...KEYS.flatMap((key) => [key, 'new'])]);
-    await run(2 * SECOND_MS);
-    expect(socket.hasReply).toBe(false);
+    await run(100);
     cluster.setFailed(['a']);
-    expect(await socket.read()).toBe('+OK');
-    expect(await socket.send(['mget', ...KEYS])).toBe(`*30${' $3 new'.repeat(30)}`);
+    expect(await socket.read()).toMatch(/^-ERR the batch may have run in part/);
+  });
+
+  it('an unanswered DEL does not remove what another client has written since', async () => {
+    const { cluster, key, socket, run, cut } = await start();
+    cut();
+    socket.write(['del', key]);
+    await run(100);
+    cluster.call('c', { opcode: OP_SET, key, value: 'later' });
+    await run(100);
+    cluster.setFailed(['a']);
+    expect(await socket.read()).toMatch(/^-ERR the write was not confirmed/);
+    expect(await socket.send(['get', key])).toBe('$5 later');
   });
 
   it('a pop goes on waiting after its first try has found no master', async () => {

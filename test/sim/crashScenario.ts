@@ -5,8 +5,8 @@
  * and threads, the lag of replication and the offsets of the clocks.
  *
  * - No read of the `reader` or the `follower` fails, and the former are not held up.
- * - A write is acknowledged, or has an unknown outcome. The `setter` has that only if its link is
- *   reset while the node runs on, and is not held up by a kill.
+ * - A write is acknowledged, or has an unknown outcome. The `setter` has that only for the writes
+ *   that were sent before the fault was noticed, and is not held up by a kill.
  */
 import { type Random, seededRandom } from '../../src/base/random.js';
 import type { Config } from '../../src/config/config.js';
@@ -182,21 +182,33 @@ class CrashScenario {
     unsubscribe();
     const mayLose = (write: Operation, read: Operation): boolean =>
       write.sentMs <= faultMs && read.answeredMs >= givenUpMs;
-    const failures = workload.operations.flatMap((it) => this.#failureOf(it, fault, endMs) ?? []);
+    // An idle link shows a fault only once it owes a response.
+    const firstLost = workload.operations.find(
+      ({ client, status }) => client === 'setter' && status === STATUS.OUTCOME_UNKNOWN,
+    );
+    const noticedMs = (firstLost?.sentMs ?? 0) + DELAY_MAX_MS.other;
+    const failures = workload.operations.flatMap(
+      (it) => this.#failureOf(it, fault, noticedMs, endMs) ?? [],
+    );
     for (const violation of [...workload.check(mayLose), ...failures.slice(0, 2)])
       this.#violations.push(`${name}: ${violation}`);
     this.#faults[name] = 1;
     this.#acked += workload.operations.filter(({ status }) => status === STATUS.OK).length;
   }
 
-  #failureOf(operation: Operation, [kind]: Fault, endMs: number): string | undefined {
+  #failureOf(
+    operation: Operation,
+    [kind]: Fault,
+    noticedMs: number,
+    endMs: number,
+  ): string | undefined {
     const { id, client, command, status = STATUS.OK, sentMs, answeredMs } = operation;
     const what = `${command} ${id} of the ${client}`;
     // The editor's commands may precede an unanswered write of their key, and cannot be repeated.
     const mayFail =
       client === 'editor'
         ? status === STATUS.OUTCOME_UNKNOWN || status === STATUS.UNAVAILABLE
-        : status === STATUS.OUTCOME_UNKNOWN && kind === 'reset';
+        : status === STATUS.OUTCOME_UNKNOWN && (kind === 'reset' || sentMs < noticedMs);
     if (status !== STATUS.OK && !mayFail) return `${what} got ${statusName(status)}`;
     const goesOn = kind === 'kill' && this.#config.cluster.strategy === 'multi-master';
     // While the roles move, every request for the keys concerned waits briefly.

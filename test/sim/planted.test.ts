@@ -26,7 +26,6 @@ const FOUND_EARLY = [
   'relayed-write-resent',
   'master-without-handover',
   'recent-writes-ignored',
-  'unanswered-edit-repeated',
   'dead-master-resumes',
   'accepted-before-sync',
 ];

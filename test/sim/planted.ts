@@ -35,14 +35,6 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
     description: 'a master that returns gets requests before the writes that it has missed',
     scenario: 'crash',
   },
-  'unanswered-edit-repeated': {
-    file: 'src/cluster/coordinator/failoverRouting.js',
-    find: ' || !calls.isBlind(write.bytes)',
-    replace: '',
-    description: 'an edit that has had no response runs again at the next master',
-    scenario: 'crash',
-    from: 5,
-  },
   'renewal-not-compacted': {
     file: 'src/persistence/compaction/compact.js',
     find: ', encodeRecord(renewalOfResponse(key, version, response))',
@@ -519,8 +511,8 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
   'overtaken-request-retried': {
     scenario: 'relay',
     file: 'src/cluster/coordinator/relay.js',
-    find: 'finished.mayInclude(request) ||',
-    replace: '',
+    find: 'finished.mayInclude(request)',
+    replace: 'false',
     description: 'a relayed request is retried after a later write of its key has run',
   },
   'master-without-handover': {

@@ -112,12 +112,6 @@ export class TcpNetwork {
     return network.isCut(from, to) || network.isCut(to, from);
   }
 
-  /** Whether the machine at an address, on which no node listens, tells `from` so. */
-  isRefusing(from: Host, address: string): boolean {
-    const to = [...this.world.hosts.values()].find((host) => host.address === address);
-    return to !== undefined && !this.isCut(from, to);
-  }
-
   isTooLarge(from: Host, to: Host, bytes: number): boolean {
     if (bytes <= SMALL_PACKET_BYTES) return false;
     return this.world.network.hasFault('largeSegments', addressOf(from), addressOf(to));
@@ -152,7 +146,6 @@ class TcpLink implements Link {
   readonly host: Host;
   up = false;
   failed = false;
-  isRefused = false;
   readonly #network: TcpNetwork;
   readonly #deps: PeerLinkDeps;
   readonly #extraDelayMs: () => number;
@@ -173,7 +166,6 @@ class TcpLink implements Link {
     const listener = network.listenerAt(this.#deps.host);
     const { id, instanceId } = this.#deps.expected?.() ?? {};
     const isExpected = listener?.host.id === id && listener?.instanceId === instanceId;
-    this.isRefused = listener === undefined && network.isRefusing(this.host, this.#deps.host);
     if (listener === undefined || !isExpected || network.isCut(this.host, listener.host)) {
       this.host.timers.soon(() => this.#onClosed());
       return;

@@ -19,7 +19,7 @@ import { MemoryReservation } from '../../pipeline/memoryBudget.js';
 import type { Pipeline } from '../../pipeline/pipeline.js';
 import { responseWithId } from '../../pipeline/responses.js';
 import type { Session } from '../../pipeline/session.js';
-import { commandOf, isCall, isCallPart } from '../../protocol/commands.js';
+import { commandOf, isCall } from '../../protocol/commands.js';
 import { responseMessage } from '../../protocol/response.js';
 import { FIRST_ERROR, STATUS } from '../../protocol/status.js';
 import {
@@ -370,12 +370,10 @@ export class Dispatcher {
   }
 
   #respond(request: KeyRequest, response: Uint8Array): void {
-    const { session, id, opcode, isRead } = request;
+    const { session, id, isRead } = request;
     // A write that was first routed to this node (`Pipeline.reroute`) may be registered for acks.
     if (!isRead) this.#deps.acks.cancel(session, id);
-    const isUnknown = request.mayHaveRun && (response[RESPONSE_STATUS_AT] as number) >= FIRST_ERROR;
-    const status = STATUS.OUTCOME_UNKNOWN;
-    this.#deps.deliver(session, isUnknown ? responseMessage({ id, opcode, status }) : response);
+    this.#deps.deliver(session, response);
     this.#finish(request);
   }
 
@@ -424,8 +422,6 @@ export class Dispatcher {
     if (usesSiblings && this.#deps.view.hasPrimaries) return 'run';
     const isDurable = this.#isDurable(request);
     if (request.isPlainRead && !isDurable && this.#readWithToken(request) === 'taken')
-      return 'taken';
-    if (request.unanswered !== undefined && this.#awaitRepetition(request) === 'taken')
       return 'taken';
     const route = this.#routeOf(request);
     if (
@@ -493,19 +489,6 @@ export class Dispatcher {
     if (owners !== undefined && !this.#conditions.isWritable(owners, 'all'))
       return this.#onTooFewOwners(request);
     return this.#awaitAcks(request, this.#conditions.ofDurable(owners));
-  }
-
-  /** Holds a write that has had no response until its first attempt can no longer run. */
-  #awaitRepetition(request: KeyRequest): Decision {
-    const { key, opcode, flags, unanswered } = request;
-    const mayRepeat = unanswered === undefined || this.#deps.failover.mayRepeat(key, unanswered);
-    if (mayRepeat === 'wait') return this.#awaitHandover(request);
-    if (!mayRepeat) return this.#reject(request, STATUS.OUTCOME_UNKNOWN);
-    request.unanswered = undefined;
-    if (!isCallPart(opcode, flags)) return 'run';
-    // The Redis port repeats a part slot by slot, and takes this status for one that may have run.
-    request.mayHaveRun = false;
-    return this.#reject(request, STATUS.NOT_MASTER);
   }
 
   /** Retries a client's request while its key changes master. A peer retries its own requests. */

@@ -7,27 +7,24 @@
  *   blind write            waits                 another owner, under multi-master
  *   any other request      waits                 waits
  *
- * A blind write that has had no response is repeated once its node can no longer run it. Otherwise
- * it could run after a later write of its connection.
+ * A write that has had no response is never sent again. It may have run, and other clients may have
+ * replaced it since, perhaps with writes that only the failed node has.
  */
 
 import { routingSlotOf } from '../../base/slot.js';
 import type { Pipeline } from '../../pipeline/pipeline.js';
 import type { Session } from '../../pipeline/session.js';
-import { isLevelOne } from '../../protocol/consistencyLevel.js';
-import { firstRequest } from '../../protocol/requestReader.js';
 import type { Member } from '../../topology/topology.js';
-import type { KeyRequest, UnansweredWrite } from './keyRequest.js';
+import type { KeyRequest } from './keyRequest.js';
 import type { LocalReads } from './localReads.js';
 import type { PeerHealth } from './peerHealth.js';
 import { intermediaryFor } from './peerRequests.js';
 import { canReach, type ReplicaAccess } from './quorumRead.js';
 import type { RecentWrites } from './recentWrites.js';
-import { lacksMaster } from './routing.js';
 
 export interface FailoverDeps
   extends Pick<ReplicaAccess, 'view' | 'progress' | 'forwarder' | 'clock'> {
-  readonly calls: Pick<Pipeline['calls'], 'isRepeatable' | 'isBlind'>;
+  readonly calls: Pick<Pipeline['calls'], 'isRepeatable'>;
   readonly health: PeerHealth;
   readonly recentWrites: RecentWrites;
   readonly localReads: Pick<LocalReads, 'isInSync'>;
@@ -144,43 +141,5 @@ export class FailoverRouting {
     if (isMissed && !view.hasLostMaster(key))
       forwardedWrites.recordSlot(routingSlotOf(view.unsharded, key), forwardedWrites.interval);
     else recentWrites.record(executor, buffer, at);
-  }
-
-  /** The record of a write that `target` has not responded to, if it may be repeated. */
-  unanswered(session: Session, write: Forwardable, target: Member): UnansweredWrite | undefined {
-    const { view, forwarder, calls } = this.#deps;
-    if (view.isDurable(write.key) || !calls.isBlind(write.bytes)) return undefined;
-    // An owner that stands in for the master writes without being one.
-    const isStandIn = view.hasLostMaster(write.key)
-      ? view.isAlive(target.id)
-      : view.isInSync(target.id) && view.masterOf(write.key)?.id !== target.id;
-    const needsLease = view.hasPrimaries || (session.routesToMaster && !isStandIn);
-    return {
-      id: target.id,
-      run: forwarder.runOf(target.id),
-      needsLease,
-      runsAtOnce: isLevelOne(firstRequest(write.bytes).level),
-      wasDead: !view.isAlive(target.id),
-    };
-  }
-
-  /** Whether such a write may be sent again: now, perhaps later, or never. */
-  mayRepeat(key: Uint8Array, write: UnansweredWrite): boolean | 'wait' {
-    const { view, progress, health } = this.#deps;
-    const { id, run, needsLease, runsAtOnce, wasDead } = write;
-    const target = view.memberOf(id);
-    if (target === undefined || health.hasEnded(id, run)) return true;
-    const master = view.masterOf(key);
-    // The successor serves the key only after the end of the former master's lease.
-    if (needsLease && master !== undefined && master.id !== id) {
-      const mayBeStoodIn = view.hasLostMaster(key) || lacksMaster(view, progress, key);
-      return (!mayBeStoodIn && health.stateOf(master) !== 'down') || 'wait';
-    }
-    // After such a silence, a node runs no writes of a closed connection (`connection.ts`).
-    if (this.maySendTo(target)) return wasDead;
-    if (needsLease || view.isAlive(id)) return 'wait';
-    if (!runsAtOnce || !view.hasMajority) return false;
-    // Its lease has then ended, and so its core refuses a write that has waited through a freeze.
-    return (!view.isInSync(id) && view.hasConfirmedRoles) || 'wait';
   }
 }

@@ -102,7 +102,7 @@ export class Forwarding {
         return (response ? isRefusal(response) : mayReadAnyOwner) && isAwaited;
       },
       done: (response, target) => {
-        if (response === undefined) this.#onUnanswered(request, target, isUnsent);
+        if (response === undefined) this.#onUnanswered(request, isUnsent);
         else if (isNotServing(response.status)) retry(request);
         else this.#relay(request, target, response);
       },
@@ -242,17 +242,10 @@ export class Forwarding {
     });
   }
 
-  #onUnanswered(request: KeyRequest, target: Member, isUnsent: boolean): void {
-    const { clock, calls, failover, reject, retry } = this.#deps;
-    if (!isUnsent && !calls.isRepeatable(request.bytes)) {
-      request.mayHaveRun = true;
-      request.unanswered = failover.unanswered(request.session, request, target);
-      if (request.unanswered === undefined) {
-        reject(request, STATUS.OUTCOME_UNKNOWN);
-        return;
-      }
-    }
-    if (clock.monotonicMs() >= request.deadlineMs) reject(request, STATUS.TIMEOUT);
+  #onUnanswered(request: KeyRequest, isUnsent: boolean): void {
+    const { clock, calls, reject, retry } = this.#deps;
+    if (!isUnsent && !calls.isRepeatable(request.bytes)) reject(request, STATUS.OUTCOME_UNKNOWN);
+    else if (clock.monotonicMs() >= request.deadlineMs) reject(request, STATUS.TIMEOUT);
     else retry(request);
   }
 }

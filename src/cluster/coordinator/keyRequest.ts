@@ -55,19 +55,6 @@ export function orderHashOf(
     : hashKey(bytes, at, end);
 }
 
-/** A blind write that a peer has not responded to, and may have run or may still run. */
-export interface UnansweredWrite {
-  /** The peer, and its run at that time. */
-  readonly id: string;
-  readonly run: string | undefined;
-  /** The peer runs it only as a master with a lease. */
-  readonly needsLease: boolean;
-  /** The peer runs it on arrival or never, whereas above level `one` it waits for other owners. */
-  readonly runsAtOnce: boolean;
-  /** Its link was reset because the peer was declared dead. */
-  readonly wasDead: boolean;
-}
-
 export class KeyRequest implements OrderedRequest<KeyRequest> {
   readonly session: Session;
   readonly id: number;
@@ -106,10 +93,6 @@ export class KeyRequest implements OrderedRequest<KeyRequest> {
   hasLeftBatch = false;
   /** The request was relayed before, and has waited long enough to be hedged at once. */
   isOverdue = false;
-  /** An earlier attempt that may still run. */
-  unanswered: UnansweredWrite | undefined;
-  /** An earlier attempt may have run, so no response may say that nothing was written. */
-  mayHaveRun = false;
   /**
    * For a read that is retried after a later write of its connection may have run: the Unix time in
    * ms before which its key's version must be, or else the read could have seen that write.

@@ -94,15 +94,6 @@ export class PeerHealth {
     return verdict === 'indirect' && this.#lacksWrites(member) ? 'doubtful' : verdict;
   }
 
-  /** Whether the process that a member had in `run` is gone, and so can run nothing any more. */
-  hasEnded(id: string, run: string | undefined): boolean {
-    const { view, forwarder } = this.#deps;
-    const member = view.memberOf(id);
-    if (member === undefined || forwarder.runOf(id) !== run) return true;
-    // A firewall can refuse connections too, but hardly those of another member at the same moment.
-    return forwarder.isRefusedBy(id) && this.stateOf(member) === 'down';
-  }
-
   #outageOf({ id }: Member): Outage {
     const { clock, progress } = this.#deps;
     const outage = this.#outages.get(id) ?? {

@@ -39,7 +39,6 @@ import {
   FrameCopier,
   KeyRequest,
   orderHashOf,
-  type UnansweredWrite,
 } from './keyRequest.js';
 import type { LocalReads } from './localReads.js';
 import type { PeerHealth } from './peerHealth.js';
@@ -51,9 +50,9 @@ import type { WriteAcks } from './writeAcks.js';
 export interface RelayDeps extends Pick<NodeContext, 'view' | 'progress' | 'clock'> {
   readonly forwarder: Forwarder;
   readonly acks: Pick<WriteAcks, 'cancel' | 'whenAcknowledged'>;
-  readonly calls: Pick<Pipeline['calls'], 'isRepeatable' | 'isBlind' | 'hasOnlyKey'>;
+  readonly calls: Pick<Pipeline['calls'], 'isRepeatable' | 'hasOnlyKey'>;
   readonly health: Pick<PeerHealth, 'isUp'>;
-  readonly failover: Pick<FailoverRouting, 'copyFor' | 'unanswered'>;
+  readonly failover: Pick<FailoverRouting, 'copyFor'>;
   readonly recentWrites: Pick<RecentWrites, 'record'>;
   /** The limit on one session's waiting request bytes. */
   readonly maxWaitingBytes: number;
@@ -94,9 +93,8 @@ class RelayedRequest implements PendingRequest {
   slowAtMs: number | undefined = undefined;
   /** The routing slot of a write, and -1 for a read. */
   writtenSlot = -1;
-  /** `failed`: the client has had no response. It has had no effect, unless it is `unanswered`. */
+  /** `failed`: the client has had no response, and the request has had no effect. */
   state: 'sent' | 'failed' | 'responded' = 'sent';
-  unanswered: UnansweredWrite | undefined = undefined;
   /** The neighbors in the session's doubly linked list of relayed requests that have no lock. */
   previous: RelayedRequest | undefined = undefined;
   next: RelayedRequest | undefined = undefined;
@@ -157,8 +155,6 @@ class RelayedRequest implements PendingRequest {
     const level = decodeLevel(reader.level) ?? 'one';
     const request = new KeyRequest(session, copier, reader, level, arrivalMs, unsharded);
     request.isOverdue = nowMs - arrivalMs >= HEDGE_MS;
-    request.unanswered = this.unanswered;
-    request.mayHaveRun = this.unanswered !== undefined;
     return request;
   }
 }
@@ -568,13 +564,11 @@ export class SessionRelay {
 
   /** `response` is undefined if the link has failed or the deadline has passed. */
   onResponse(request: RelayedRequest, response: ResponseReader | undefined, isUnsent: boolean) {
-    const { calls, failover, recentWrites } = this.#deps;
+    const { calls, recentWrites } = this.#deps;
     const { target, lock, isRead, position } = request;
-    if (response === undefined && !isUnsent && !calls.isRepeatable(request.bytes)) {
-      request.unanswered = failover.unanswered(this.#session, request, target);
-      if (request.unanswered === undefined) this.#reject(request, STATUS.OUTCOME_UNKNOWN);
-      else this.#fail(request);
-    } else if (response === undefined || isRefusal(response)) this.#fail(request);
+    if (response === undefined && !isUnsent && !calls.isRepeatable(request.bytes))
+      this.#reject(request, STATUS.OUTCOME_UNKNOWN);
+    else if (response === undefined || isRefusal(response)) this.#fail(request);
     // This read ran without an earlier write of its key, which has failed. Both are retried.
     else if (isRead && lock !== undefined && lock.retryFrom < position) this.#fail(request);
     else {
@@ -615,15 +609,13 @@ export class SessionRelay {
     this.#deps.deliver(this.#session, responseMessage({ id, opcode, status }));
   }
 
-  #failureOf({ deadlineMs, unanswered }: RelayedRequest): number {
-    if (unanswered !== undefined) return STATUS.OUTCOME_UNKNOWN;
+  #failureOf({ deadlineMs }: RelayedRequest): number {
     return this.#deps.clock.monotonicMs() >= deadlineMs ? STATUS.TIMEOUT : STATUS.UNAVAILABLE;
   }
 
   #fail(request: RelayedRequest): void {
     this.lockKeys();
-    const { isOvertaken, isPart, unanswered } = request;
-    if (!isOvertaken && (!isPart || unanswered)) this.#settle(request, 'failed');
+    if (!request.isOvertaken && !request.isPart) this.#settle(request, 'failed');
     else this.#reject(request, this.#failureOf(request));
   }
 
@@ -637,19 +629,16 @@ export class SessionRelay {
 
   /**
    * Retries the failed requests of a key. Those sent before a write that may have run are rejected
-   * instead, because a retry would run after that write and so break the session's order. But blind
-   * writes keep their order if all are repeated, and a read can check that it has not seen one.
+   * instead, because a retry would run after that write and so break the session's order. But a read
+   * can check that it has not seen one.
    */
   #unlock(lock: SharedLock): void {
     const { view, progress, dispatcher, calls, clock } = this.#deps;
     const finished = new WrittenKeys(calls);
-    const repeated = new WrittenKeys(calls);
     const retries: KeyRequest[] = [];
     const rejected: RelayedRequest[] = [];
     for (const request of lock.retryFrom === Infinity ? [] : lock.requests.toReversed()) {
-      const isPassed =
-        finished.mayInclude(request) ||
-        (repeated.mayInclude(request) && !calls.isBlind(request.bytes));
+      const isPassed = finished.mayInclude(request);
       const isChecked = isPassed && request.isRead && isOneKey(calls, request);
       const isRetried = request.state === 'failed' && (!isPassed || isChecked);
       invariant(!isRetried || !request.isOvertaken, 'a request is not retried after a later write');
@@ -660,8 +649,7 @@ export class SessionRelay {
         if (isChecked) retry.writtenBeforeMs = clock.nowMs() - ageMs - progress.clockSpreadMs;
         retries.push(retry);
       } else if (request.state === 'failed') rejected.push(request);
-      if (request.unanswered !== undefined) (isRetried ? repeated : finished).add(request);
-      else if (!request.isRead && request.state === 'responded') finished.add(request);
+      if (!request.isRead && request.state === 'responded') finished.add(request);
     }
     for (const request of lock.requests) {
       invariant(request.state !== 'sent', 'a key stays locked while its requests are in flight');

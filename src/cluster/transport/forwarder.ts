@@ -97,7 +97,7 @@ interface PeerConnection {
   /** The checks in a row that have found responses due, and none received. */
   quietChecks: number;
   /** As last reported to `onLinkChange`. */
-  state: 'connecting' | 'up' | 'silent' | 'failed' | 'refused';
+  state: 'connecting' | 'up' | 'silent' | 'failed';
 }
 
 /** How often deadlines are checked. */
@@ -161,11 +161,6 @@ export class Forwarder {
   isResponsive(member: Member): boolean {
     const { link, state } = this.#peerFor(member);
     return !link.failed && state !== 'silent' && !this.#deps.isUnreachable?.(member.id);
-  }
-
-  /** Whether no process listens at a member's address. */
-  isRefusedBy(id: string): boolean {
-    return this.#peers.get(id)?.state === 'refused';
   }
 
   /** The run id with which a member last connected. It changes with every start. */
@@ -323,7 +318,7 @@ export class Forwarder {
           this.#flush(peer);
         },
         onDown: () => {
-          this.#setState(peer, peer.link.isRefused ? 'refused' : 'failed');
+          this.#setState(peer, 'failed');
           this.#failPending(peer);
         },
         onResponses: (responses) => this.#onResponses(peer, responses),

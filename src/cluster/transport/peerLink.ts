@@ -14,7 +14,6 @@ import { connect, type Socket } from 'node:net';
 import { connect as connectTls, type TLSSocket } from 'node:tls';
 import { WebSocket } from 'ws';
 import { backoffMs } from '../../base/backoff.js';
-import { codeOf } from '../../base/errors.js';
 import { endpointOf, type HostPort } from '../../base/hosts.js';
 import type { Runtime } from '../../base/runtime.js';
 import type { Timer } from '../../base/timers.js';
@@ -68,8 +67,6 @@ export interface Link {
   readonly up: boolean;
   /** Whether the link has been down since its last failure. */
   readonly failed: boolean;
-  /** Whether the last attempt has found no process listening at the peer's address. */
-  readonly isRefused?: boolean;
   /** Bytes buffered for sending, if the transport buffers. */
   readonly unsentBytes?: number;
   /** Starts connecting. */
@@ -127,7 +124,6 @@ const MAX_MESSAGE_BYTES = 2 ** 30;
 
 /** A `Link` over a WebSocket. */
 export class PeerLink implements Link {
-  isRefused = false;
   readonly #deps: PeerLinkDeps;
   readonly #reader = new ResponseReader();
   #socket: WebSocket | undefined;
@@ -186,14 +182,12 @@ export class PeerLink implements Link {
     socket.on('upgrade', ({ socket: stream }) =>
       socket.on('open', () => {
         this.#tcp = tcp;
-        this.isRefused = false;
         if (plain) readMessages(plain, MAX_MESSAGE_BYTES, (data) => socket.emit('message', data));
         this.#onOpen(socket, stream, key);
       }),
     );
     socket.on('error', (error) => {
       if (isKeyRejection(error)) this.#reportKeyRejection();
-      this.isRefused = codeOf(error) === 'ECONNREFUSED';
       socket.terminate();
     });
     socket.on('close', () => {

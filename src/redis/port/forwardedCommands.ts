@@ -350,7 +350,7 @@ export class ForwardedCommands implements Forwarded {
     const { status } = response;
     if (status === STATUS.UNAVAILABLE || status === STATUS.NOT_MASTER) {
       // The pipeline must not be entered from a delivery.
-      microtasks.soon(() => void this.#repeatPart(listed, call, status === STATUS.NOT_MASTER));
+      microtasks.soon(() => void this.#repeatPart(listed, call));
       return;
     }
     if (status !== STATUS.OK) this.#fail(listed, statusErrorText(status), !mayHaveRun(status));
@@ -409,8 +409,8 @@ export class ForwardedCommands implements Forwarded {
     if (listed === this.#next) this.#advance();
   }
 
-  /** A part is repeated slot by slot if it was refused, or if its master has failed. */
-  async #repeatPart(listed: number, call: number, mayHaveRun: boolean): Promise<void> {
+  /** A part is repeated slot by slot if it was refused. */
+  async #repeatPart(listed: number, call: number): Promise<void> {
     const client = this.#client;
     const data = this.#data;
     const valueAt = valueOffsetOf(data.bytes, this.#word(call + AT));
@@ -438,7 +438,7 @@ export class ForwardedCommands implements Forwarded {
         this.#checkReply(listed, call);
       }
     } catch (thrown) {
-      this.#fail(listed, errorTextOf(thrown), !mayHaveRun);
+      this.#fail(listed, errorTextOf(thrown), true);
     }
     this.#settlePart(listed);
     client.onProgress();
