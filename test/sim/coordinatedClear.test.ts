@@ -7,6 +7,7 @@ import {
   LEVEL_QUORUM,
   OP_CLEAR,
   OP_GET,
+  OP_INCR,
   OP_SET,
 } from '../../src/protocol/wire.js';
 import type { Strategy } from '../../src/topology/topology.js';
@@ -62,6 +63,28 @@ describe.each(['multi-master', 'primary-replica', 'chain'] as const)('under %s',
       }
     }
   });
+});
+
+test.each([0, 30])('no edit carries a value across a clear that is %i ms late', (lateMs) => {
+  const { cluster, fast } = start('multi-master', {});
+  const { world } = cluster;
+  const increment = (): number => Number(cluster.call('a', { opcode: OP_INCR, key: fast }).value);
+  cluster.call('a', { opcode: OP_SET, key: fast, value: '1000000' });
+  const cleared = cluster.send('d', OP_CLEAR, '');
+  const { store } = cluster.node('d');
+  while (store.clearVersions.every((version) => version === 0n)) world.run(0.1);
+  // The master goes on editing while the clear is held up on its way.
+  world.host('d').pause(lateMs);
+  while (cleared.status === undefined) increment();
+  expect(cleared.status).toBe(STATUS.OK);
+  expect(increment()).toBeLessThan(1000000);
+});
+
+test('clears that start together on all nodes succeed', () => {
+  const { cluster } = start('multi-master', {});
+  const results = [...'abcd'].map((id) => cluster.send(id, OP_CLEAR, ''));
+  cluster.world.run(SECOND_MS);
+  expect(results).toEqual(Array(4).fill({ status: STATUS.OK }));
 });
 
 test('a write in a later frame waits for the clear', () => {

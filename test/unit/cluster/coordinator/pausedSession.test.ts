@@ -47,7 +47,7 @@ test.each([
   );
   pipeline.reroute();
   pipeline.resume(client);
-  cluster.run();
+  cluster.run(10);
   expect(results()).toEqual([STATUS.OK, 'v', STATUS.OK, last]);
 });
 
@@ -60,6 +60,6 @@ test('frames behind a waiting clear count as memory of the connection', () => {
   );
   expect(client.blockedBytes).toBeGreaterThan(1000);
   pipeline.resume(client);
-  cluster.run();
+  cluster.run(10);
   expect(client.blockedBytes).toBe(0);
 });
