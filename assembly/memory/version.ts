@@ -13,8 +13,10 @@
  * version. An insert takes max(clock, floor + 1) and rechecks the floor before it commits.
  *
  * With replication, a touch copies a value that another node may have replaced or deleted already.
- * It therefore takes old + 1 whatever the clock shows, and other writes add REPLICATED_STEP instead
- * of 1, so that they win over the touches of the item that they replace.
+ * It therefore stays in the *room* between the value's version and the least version of its next
+ * write. Its place there grows with the value's age, so that the later of two touches wins. The
+ * first version of a millisecond, which most values have, has FIRST_ROOM, and the others
+ * REPLICATED_STEP.
  *
  * A clear has a target: one database or all. It raises its target's version, and then the maximum
  * over all targets. New versions exceed the maximum, so most items need only that comparison.
@@ -37,9 +39,11 @@ const FLOOR_SPAN: u64 = (1 << (22 + 6)) - 1;
 
 /**
  * Exceeds the number of touches that a write must win over if its clock has not passed the version
- * that it replaces. It leaves 4096 writes of a key per millisecond, more than can be replicated.
+ * that it replaces. It leaves 3072 writes of a key per millisecond, more than can be replicated.
  */
 const REPLICATED_STEP: u64 = 1024;
+const FIRST_ROOM: u64 = 1 << 20;
+const COUNTER_MASK: u64 = (1 << 22) - 1;
 
 /** The least by which a clear exceeds the highest version, and how often that may double. */
 const CLEAR_MARGIN_MIN: u64 = 256;
@@ -55,10 +59,19 @@ export let clearVersion: u64 = 0;
 let mergedFloor: u64 = 0;
 /** The least by which a write raises the version. */
 let step: u64 = 1;
+/** The least counter of a write that follows another in its millisecond. */
+let firstRoom: u64 = 0;
 
 @inline
 export function setReplicated(isReplicated: bool): void {
   step = isReplicated ? REPLICATED_STEP : 1;
+  firstRoom = isReplicated ? FIRST_ROOM : 0;
+}
+
+/** The least version that wins over `version` and over its touches. */
+@inline
+function successorOf(version: u64): u64 {
+  return max<u64>(version + step, (version & ~COUNTER_MASK) | firstRoom);
 }
 
 /** Sets the time for subsequent operations, and publishes it for concurrent clears. */
@@ -161,7 +174,7 @@ export function readFloor(item: u32, hash: u64): void {
 export function versionAfter(item: u32): u64 {
   const merged = (itemFlags(item) & ITEM_MERGED) != 0;
   const old = merged ? max<u64>(itemVersion(item), mergedFloor) : itemVersion(item);
-  return recordIssued(max<u64>(clockVersion, max<u64>(old, clearVersion) + step));
+  return recordIssued(max<u64>(clockVersion, successorOf(max<u64>(old, clearVersion))));
 }
 
 /**
@@ -172,13 +185,31 @@ export function versionAfter(item: u32): u64 {
  */
 @inline
 export function versionOfTouch(item: u32, mustWin: bool): u64 {
-  return step == 1 || mustWin ? versionAfter(item) : recordIssued(itemVersion(item) + 1);
+  return step == 1 || mustWin ? versionAfter(item) : recordIssued(touched(itemVersion(item)));
+}
+
+/** The end of each room is left to touches that come faster than their places advance. */
+function touched(version: u64): u64 {
+  const writtenMs = version >> VERSION_COUNTER_BITS;
+  const ageMs = nowMs > writtenMs ? nowMs - writtenMs : 0;
+  const place = (version & COUNTER_MASK) < FIRST_ROOM
+    ? (version & ~COUNTER_MASK) + min<u64>(logScale(ageMs >> 2, 16), FIRST_ROOM - FIRST_ROOM / 16)
+    : (version & ~(REPLICATED_STEP - 1)) + min<u64>(logScale(ageMs >> 7, 5), REPLICATED_STEP / 2);
+  return max<u64>(version + 1, place);
+}
+
+/** Counts like a floating-point number with `bits` of mantissa: exactly at first, then coarser. */
+function logScale(value: u64, bits: u64): u64 {
+  const biased = value + (u64(1) << bits);
+  const exponent = 63 - clz<u64>(biased) - bits;
+  return (exponent << bits) + (biased >> exponent) - (u64(1) << bits);
 }
 
 /** Whether a replicated version may be that of a touch or a fill, and so older than its write. */
 @inline
 export function mayBeTouched(version: u64): bool {
-  return version % REPLICATED_STEP != 0;
+  const counter = version & COUNTER_MASK;
+  return counter % (counter < FIRST_ROOM ? FIRST_ROOM : REPLICATED_STEP) != 0;
 }
 
 /**
@@ -193,7 +224,8 @@ export function versionOfFill(lease: u32): u64 {
 /** The version for inserting a key that has no entry. */
 @inline
 export function versionOfInsert(hash: u64): u64 {
-  return recordIssued(max<u64>(clockVersion, max<u64>(floorVersion(hash), clearVersion) + step));
+  const floor = max<u64>(floorVersion(hash), clearVersion);
+  return recordIssued(max<u64>(clockVersion, successorOf(floor)));
 }
 
 /** The highest version allowed by the published clock of any lane. */
@@ -223,12 +255,12 @@ export function highestVersion(): u64 {
  * published clock and some writes above every version, and is retried until no such successor can
  * reach it. A thread that reads the clear afterwards writes above it.
  *
- * Each clear exceeds the one before, so the margin must be small: a thousand of them fit into a
+ * Each clear exceeds the one before, so the margin must be small: hundreds of them fit into a
  * millisecond. It doubles with each retry, so that the clear overtakes the writes of a hot key.
  */
 export function versionOfClear(retries: u32): u64 {
   const margin = max<u64>(4 * step, CLEAR_MARGIN_MIN) << min<u32>(retries, CLEAR_DOUBLINGS_MAX);
-  return max<u64>(latestClock() + 1, highestVersion() + margin);
+  return max<u64>(latestClock() + 1, successorOf(highestVersion()) - step + margin);
 }
 
 /**
@@ -248,7 +280,7 @@ export function latestBesides(target: u32, version: u64): u64 {
     const hasSeen = atomic.load<u64>(block, L_CLEAR_SEEN) >= version;
     top = max<u64>(top, hasSeen ? atomic.load<u64>(block, L_VERSION_BEFORE_CLEAR) : issued);
   }
-  return max<u64>(latestClock(), top + step);
+  return max<u64>(latestClock(), successorOf(top));
 }
 
 /**

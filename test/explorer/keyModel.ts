@@ -164,8 +164,10 @@ class Transition {
     if (item === undefined) return this.#unchanged(this.#hasStatus(STATUS.NOT_FOUND));
     const failure = this.#conditionFailure();
     if (failure !== undefined) return this.#unchanged(this.#hasStatus(failure));
-    // With replication, a touch takes the next version, whatever the clock shows.
-    const isNext = item.version !== undefined && this.#response?.version === item.version + 1n;
+    // With replication, a touch stays in the millisecond of the version that it read.
+    const { version = 0n } = this.#response ?? {};
+    const isNext =
+      version > (item.version ?? version) && version >> 22n === (item.version ?? 0n) >> 22n;
     return this.#written(item.value, this.#expiry(), isNext);
   }
 

@@ -1,5 +1,7 @@
 /** A command that changes only the expiry, on a node that has missed another node's write. */
 import { describe, expect, it } from 'vitest';
+import { ignore } from '../../src/base/ignore.js';
+import { versionTimeMs } from '../../src/base/versionTime.js';
 import type { Request } from '../../src/protocol/request.js';
 import { STATUS } from '../../src/protocol/status.js';
 import * as wire from '../../src/protocol/wire.js';
@@ -72,7 +74,10 @@ describe.each<[string, (key: string) => Command]>([
     const { version } = cluster.node('a').peek(key);
     await run(cluster, 'a', touchOf(key));
     cluster.world.run(50);
-    expect(cluster.node('b').peek(key)).toMatchObject({ value: 'old', version: version + 1n });
+    const touched = cluster.node('b').peek(key);
+    expect(touched.value).toBe('old');
+    expect(touched.version).toBeGreaterThan(version);
+    expect(versionTimeMs(touched.version)).toBe(versionTimeMs(version));
     for (const [write, value] of [
       [{ opcode: wire.OP_DELETE, key }, ''],
       [set(key, 'new'), 'new'],
@@ -131,6 +136,30 @@ it('many touches lose to a delete by a clock that is behind the value', () => {
   expect(cluster.nodesWith(key)).toEqual([]);
 });
 
+it.each([1, 2])('a later expiry wins over more renewals, after %i writes at once', (writes) => {
+  const { cluster, key, split, heal } = start();
+  cluster.callAll('a', new Array(writes).fill(set(key, 'session')));
+  split();
+  cluster.callAll('a', new Array(5).fill(touch(key, HOUR_MS)));
+  cluster.world.run(3 * SECOND_MS);
+  expect(cluster.call('b', touch(key, SECOND_MS)).status).toBe(STATUS.OK);
+  cluster.world.run(2 * SECOND_MS);
+  heal();
+  expect(cluster.nodesWith(key)).toEqual([]);
+});
+
+it.each([1, 2])('a touch days later loses to a delete right after %i writes at once', (writes) => {
+  const { cluster, key, split } = start();
+  cluster.world.host('b').skewMs = -400;
+  cluster.callAll('a', new Array(writes).fill({ opcode: wire.OP_SET, key, value: 'old' }));
+  split();
+  expect(cluster.call('b', { opcode: wire.OP_DELETE, key }).status).toBe(STATUS.OK);
+  const deleted = cluster.node('b').peek(key).version;
+  cluster.world.host('a').skewMs = 1000 * 24 * HOUR_MS;
+  expect(cluster.call('a', touch(key)).status).toBe(STATUS.OK);
+  expect(cluster.node('a').peek(key).version).toBeLessThan(deleted);
+});
+
 it('a touch does not undo a clear', () => {
   const { cluster, key, split, heal } = start();
   cluster.call('a', set(key, 'old'));
@@ -146,23 +175,28 @@ it.each([
   [100, 3 * HOUR_MS],
   [2 * HOUR_MS, 3 * HOUR_MS],
   [2 * HOUR_MS, undefined],
-])('of touches on two nodes, for %s and %s ms, repair keeps the longer', (shortMs, longMs) => {
-  const { cluster, key, split, heal } = start();
-  cluster.call('a', set(key, 'old'));
-  split();
-  cluster.call('a', touch(key, shortMs));
-  cluster.call('b', touch(key, longMs));
-  cluster.world.run(SECOND_MS);
-  // A restart loses the queued writes.
-  for (const id of IDS) cluster.start(id);
-  heal();
-  const hours: unknown[] = [];
-  for (const id of IDS) {
-    cluster.node(id).send({ opcode: wire.OP_GET, flags: wire.FLAG_WITH_META, key }, (response) => {
-      const ttlMs = response.ttlMs();
-      hours.push([response.status, ttlMs && Math.round(ttlMs / HOUR_MS)]);
-    });
-  }
-  cluster.world.run(SECOND_MS);
-  expect(hours).toEqual(IDS.map(() => [STATUS.OK, longMs && 3]));
-});
+])(
+  'of simultaneous touches on two nodes, for %s and %s ms, repair keeps the longer',
+  (shortMs, longMs) => {
+    const { cluster, key, split, heal } = start();
+    cluster.call('a', set(key, 'old'));
+    split();
+    cluster.node('a').send(touch(key, shortMs), ignore);
+    cluster.node('b').send(touch(key, longMs), ignore);
+    cluster.world.run(SECOND_MS);
+    // A restart loses the queued writes.
+    for (const id of IDS) cluster.start(id);
+    heal();
+    const hours: unknown[] = [];
+    for (const id of IDS) {
+      cluster
+        .node(id)
+        .send({ opcode: wire.OP_GET, flags: wire.FLAG_WITH_META, key }, (response) => {
+          const ttlMs = response.ttlMs();
+          hours.push([response.status, ttlMs && Math.round(ttlMs / HOUR_MS)]);
+        });
+    }
+    cluster.world.run(SECOND_MS);
+    expect(hours).toEqual(IDS.map(() => [STATUS.OK, longMs && 3]));
+  },
+);

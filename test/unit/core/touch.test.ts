@@ -24,7 +24,7 @@ describeBuilds('touch', (open) => {
     expect(rig.meta('key').version).toBe(touched.version);
   });
 
-  test('with replication takes the next version, and a write skips those of 1000 touches', () => {
+  test('with replication stays below the next write, which skips the versions of 1000 touches', () => {
     const rig = open({ feedBytes: 1024 * 1024 });
     rig.store.publish(true, 'peers');
     const { version = 0n } = rig.set('key', 'value');
@@ -32,7 +32,9 @@ describeBuilds('touch', (open) => {
     expect(overwritten).toBeGreaterThan(version + 1000n);
     rig.nowMs += DAY_MS;
     const touched = rig.call({ op: OP.TOUCH, key: 'key', ttlMs: 10, flags: FLAG.WITH_META });
-    expect(touched).toMatchObject({ version: overwritten + 1n, ttlMs: 10 });
+    expect(touched.ttlMs).toBe(10);
+    expect(touched.version).toBeGreaterThan(overwritten);
+    expect(touched.version).toBeLessThanOrEqual(overwritten + 512n);
     expect(rig.set('key', 'other', { version: overwritten }).status).toBe(STATUS.VERSION_MISMATCH);
   });
 
