@@ -435,6 +435,30 @@ it('the commands print tables without control characters, or JSON', async () => 
   expect(JSON.parse(asJson)).toMatchObject({ nodes: [{ node: 'n0' }], unreachable: [] });
 });
 
+it('stats --prefixes names the keys that miss, and a role learns why it sees none', async () => {
+  const run = (user: string, ...args: string[]) =>
+    orlop([
+      ...args,
+      '--url',
+      servers[0]?.url ?? '',
+      '--auth-token',
+      keyOf(user),
+      '--timeout',
+      '1m',
+    ]);
+  const keys = Array.from({ length: 3000 }, (_, n) => [`search:${n}`, `shop:${1 + 2 * (n % 50)}`]);
+  await client.getMany(keys.flat(), { level: 'one' });
+  const [all, ofShop, ofMonitor] = await Promise.all([
+    run('admin', 'stats', '--prefixes'),
+    run('shop', 'stats', '--prefixes'),
+    run('monitor', 'bigkeys'),
+  ]);
+  expect(all).toMatchObject({ code: 0, stdout: expect.stringMatching(/"search:" cause \d+%/) });
+  expect(ofShop).toMatchObject({ code: 1, stdout: expect.stringMatching(/^shop: /m) });
+  expect(ofShop.stdout).not.toContain('search:');
+  expect(ofMonitor).toMatchObject({ code: 1, stderr: expect.stringContaining('may not read') });
+});
+
 it('a dead node is reported, and its keys are listed until their last owner dies', async () => {
   const [first, second, third] = servers as [TestServer, TestServer, TestServer];
   await third.stop('SIGKILL');
