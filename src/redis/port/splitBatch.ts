@@ -401,7 +401,8 @@ export async function readByNode(
     const sendInWindows = async (rest: SlotCall[], size: number): Promise<void> => {
       while (rest.length > 0 && !batch.hasFailed) await batch.send(rest.splice(0, size));
     };
-    const [parts, own] = [calls.filter(({ slots }) => slots), calls.filter(({ slots }) => !slots)];
+    const parts = calls.filter(({ slots }) => slots !== undefined);
+    const own = calls.filter(({ slots }) => slots === undefined);
     await Promise.all([sendInWindows(parts, WINDOW_PARTS), sendInWindows(own, WINDOW_CALLS)]);
     if (!batch.hasFailed) return batch.join();
   } finally {
