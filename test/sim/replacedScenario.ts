@@ -1,10 +1,10 @@
 /**
- * The `replaced` scenario checks the promise of `replacedValues.ts` on full caches with small hints.
+ * The `replaced` scenario checks the promise of `replacedValues.ts` on full caches with few hints.
  * In each round a node is away while keys are replaced and pages evict the new values. Meanwhile
  * the others may restart, all at once. Redis clients and native ones read through every node, also
  * right after its return.
  *
- * A fault waits until the last write has left its node. Nobody reads through a node that is cut off.
+ * A fault waits until the last write has left its node, and a node that is cut off has no readers.
  */
 import { type Random, seededRandom } from '../../src/base/random.js';
 import { STATUS } from '../../src/protocol/status.js';

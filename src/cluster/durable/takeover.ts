@@ -219,7 +219,7 @@ export class Takeover {
     return positions;
   }
 
-  /** Finds the partitions of which no copy has been through a takeover, and this node's positions. */
+  /** This node's positions in the partitions of which no copy has been through a takeover. */
   #withoutHistory(sets: ReadonlyMap<number, ReplicaSet>): Map<number, Position> {
     const positions = new Map<number, Position>();
     for (const partition of sets.keys()) {
@@ -230,7 +230,7 @@ export class Takeover {
     return positions;
   }
 
-  /** Whether a holder's copy is needed, and recent enough, for a merge of copies without history. */
+  /** Whether a holder's copy belongs in a merge of copies without history. */
   #isLatestInSync(partition: number, id: string): boolean {
     const { topology, sets } = this.#options;
     const { holders } = sets.get(partition) as ReplicaSet;
