@@ -399,6 +399,14 @@ it('opens every page of the navigation', async () => {
   }
 });
 
+it('finds the largest keys among all, on request', async () => {
+  await tab.goTo('diagnostics/bigkeys');
+  await tab.see(/sampled keys$/);
+  await tab.button('Scan all keys').click();
+  await tab.see(/^The largest of 1,000,\d{3} keys$/);
+  for (const key of ['demo:queue', 'demo:stock']) await tab.see(key, tab.page.getByRole('table'));
+});
+
 it('deletes the keys of a pattern after a preview, and can be stopped', async () => {
   await tab.goTo('keys');
   await tab.page.getByLabel('Key pattern').fill('session:*7');

@@ -35,7 +35,8 @@ async function describe(
 ): Promise<string | Outcome> {
   const { topology_version: version, message, changes } = await response;
   if (message === undefined) return changes === 0 ? 'Nothing to change.' : done;
-  return { text: `${version === undefined ? 'Not done yet' : 'Done'}: ${message}.` };
+  const isWhole = version !== undefined;
+  return { text: `${isWhole ? 'Done' : 'Not done yet'}: ${message}.`, isWhole };
 }
 
 export function AddNode() {

@@ -60,8 +60,9 @@ async function restore(form: FormData): Promise<Outcome> {
     ...notes,
     ...(evicted === undefined ? [UNKNOWN_EVICTIONS_NOTE] : []),
   ];
-  const verdict = omissions.length === 0 ? 'Restore complete' : 'Restore incomplete';
-  return { text: `${verdict}: ${text}.`, details: details.map(sentenceOf) };
+  const isWhole = omissions.length === 0;
+  const verdict = isWhole ? 'Restore complete' : 'Restore incomplete';
+  return { text: `${verdict}: ${text}.`, details: details.map(sentenceOf), isWhole };
 }
 
 function Modes() {

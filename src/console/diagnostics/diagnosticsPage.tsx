@@ -85,8 +85,13 @@ const LARGE_KEYS = tabOf({
   name: 'bigkeys',
   title: 'Large keys',
   isLive: false,
-  describe: (nodes) =>
-    `The largest of ${plural(total(nodes.map((n) => n.sampled)), 'sampled key')}`,
+  isScanned: ({ complete }) => complete,
+  describe(nodes) {
+    const count = total(nodes.map((n) => n.sampled));
+    if (nodes.some((n) => n.complete === false)) return `Scanning: ${plural(count, 'key')} so far`;
+    const noun = nodes.every((n) => n.complete) ? 'key' : 'sampled key';
+    return `The largest of ${plural(count, noun)}`;
+  },
   emptyText: 'No keys were found',
   rowsOf: ({ keys }: Diagnostics['bigkeys']) => keys,
   rankOf: (row) => row.bytes,

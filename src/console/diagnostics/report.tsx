@@ -1,5 +1,6 @@
 /** A table of one diagnostic route, with the rows of all nodes and filters for them. */
-import { useState } from 'react';
+import { useEffect, useState } from 'react';
+import { systemRandom } from '../../base/random.js';
 import type { ByNode, Diagnostics } from '../../protocol/http/diagnostics.js';
 import { HIDDEN_KEYS_NOTE } from '../../protocol/http/omissions.js';
 import { useJson } from '../api/resource.js';
@@ -17,6 +18,8 @@ export interface ReportSpec<Name extends keyof Diagnostics, Row> {
   readonly title: string;
   /** False for a report that is costly or constant, and so is loaded only on request. */
   readonly isLive: boolean;
+  /** Set if the nodes can scan all keys in place of a sample. False while one is at it. */
+  readonly isScanned?: (report: Diagnostics[Name]) => boolean | undefined;
   readonly describe: (nodes: readonly Diagnostics[Name][], rowCount: number) => string;
   readonly emptyText: string;
   readonly rowsOf: (report: Diagnostics[Name]) => readonly Row[];
@@ -34,7 +37,16 @@ export function Report<Name extends keyof Diagnostics, Row>(spec: ReportSpec<Nam
   const { title, columns, rankOf } = spec;
   const [isPaused, setPaused] = useState(false);
   const intervalMs = spec.isLive && !isPaused ? POLL_MS : undefined;
-  const report = useJson<ByNode<Diagnostics[Name]>>(`/v1/diagnostics/${spec.name}`, intervalMs);
+  const [scanQuery, setScanQuery] = useState('');
+  const path = `/v1/diagnostics/${spec.name}${scanQuery}`;
+  const report = useJson<ByNode<Diagnostics[Name]>>(path, intervalMs);
+  const { data, reload } = report;
+  const { isScanned } = spec;
+  // Each request advances the scan.
+  useEffect(() => {
+    if (data?.nodes.some((one) => isScanned?.(one) === false)) reload();
+  }, [data, reload, isScanned]);
+  const scan = (): void => setScanQuery(`?scan=${systemRandom.below(2 ** 32)}`);
   const [node, setNode] = useParameter('node');
   const [filter, setFilter] = useState('');
   const all = report.data?.nodes ?? [];
@@ -54,8 +66,9 @@ export function Report<Name extends keyof Diagnostics, Row>(spec: ReportSpec<Nam
       {spec.isLive ? (
         <Button onClick={() => setPaused(!isPaused)}>{isPaused ? 'Resume' : 'Pause'}</Button>
       ) : (
-        <Button icon="refresh" label="Reload" onClick={report.reload} />
+        <Button icon="refresh" label="Reload" onClick={scanQuery ? scan : reload} />
       )}
+      {isScanned && <Button onClick={scan}>Scan all keys</Button>}
     </>
   );
   return (

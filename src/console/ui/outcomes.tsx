@@ -1,5 +1,7 @@
-/** Reports of jobs that are not whole. Unlike a toast, each stays until the user dismisses it. */
+/** Reports of what a job has done and left out. Unlike a toast, each stays until the user dismisses it. */
+import { systemClock } from '../../base/clock.js';
 import { authorization } from '../api/http.js';
+import { formatTime } from '../format.js';
 import { Store, useStore } from '../store.js';
 import { Button } from './button.tsx';
 import { Notice } from './states.tsx';
@@ -8,15 +10,19 @@ export interface Outcome {
   readonly text: string;
   /** What was left out and why, or what else the user must know. */
   readonly details?: readonly string[];
+  /** Whether the job is done, with nothing left out. */
+  readonly isWhole?: boolean;
 }
 
-const outcomes = new Store<readonly Outcome[]>([]);
+/** Each has its time, because what was in progress then may be done by now. */
+const outcomes = new Store<readonly (Outcome & { readonly timeMs: number })[]>([]);
 
 authorization.subscribe(() => outcomes.set([]));
 
 /** Replaces an earlier outcome with the same text. */
 export function showOutcome(outcome: Outcome): void {
-  outcomes.set([outcome, ...outcomes.get().filter(({ text }) => text !== outcome.text)]);
+  const others = outcomes.get().filter(({ text }) => text !== outcome.text);
+  outcomes.set([{ ...outcome, timeMs: systemClock.nowMs() }, ...others]);
 }
 
 export function Outcomes() {
@@ -25,11 +31,14 @@ export function Outcomes() {
   return (
     <section className="outcomes stack" aria-label="Messages" aria-live="assertive">
       {all.map((outcome) => (
-        <Notice key={outcome.text} tone="warn">
-          <p>{outcome.text}</p>
-          {outcome.details?.map((detail) => (
-            <p key={detail}>{detail}</p>
-          ))}
+        <Notice key={outcome.text} tone={outcome.isWhole ? 'info' : 'warn'}>
+          <div>
+            <time>{formatTime(outcome.timeMs)}</time>
+            <p>{outcome.text}</p>
+            {outcome.details?.map((detail) => (
+              <p key={detail}>{detail}</p>
+            ))}
+          </div>
           <Button onClick={() => outcomes.set(all.filter((other) => other !== outcome))}>
             Dismiss
           </Button>

@@ -6,10 +6,10 @@ import type { Resource } from '../api/resource.js';
 import { Button } from './button.tsx';
 import { Icon, type IconName } from './icon.tsx';
 
-export function Notice({ tone, children }: { tone: 'warn' | 'bad'; children: ReactNode }) {
+export function Notice({ tone, children }: { tone: 'info' | 'warn' | 'bad'; children: ReactNode }) {
   return (
     <div className={`notice ${tone}`} role={tone === 'bad' ? 'alert' : 'note'}>
-      <Icon name="alert" />
+      <Icon name={tone === 'info' ? 'check' : 'alert'} />
       <div>{children}</div>
     </div>
   );
