@@ -382,7 +382,7 @@ function issuesOf(sources: StatusSources, availability: Availability | undefined
 /** The steps of a join before and after its migration, in which no other node should stop. */
 function joinIssues({ topology, stats, shards = [] }: StatusSources): string[] {
   if (topology === undefined) return [];
-  const waiting = [...stats].filter(([, own]) => own.cluster === '' && !own.isDecommissioned);
+  const waiting = [...stats].filter(([, { cluster }]) => cluster === '');
   return [
     ...waiting.map(([id]) => `${id} has not been admitted yet`),
     ...missingVoterIssues(topology, shards),
@@ -425,7 +425,15 @@ function syncStatus(sources: StatusSources, availability?: Availability): string
   return isDemoted || lagIssues(sources, availability).length > 0 ? 'lagging' : 'in_sync';
 }
 
-export function statusDocument(sources: StatusSources): StatusDocument {
+/** A node that has left may run on, but its state is no concern of the cluster's. */
+function withoutDeparted(sources: StatusSources): StatusSources {
+  const members = new Set(membersOf(sources.topology).map(({ id }) => id));
+  const stats = [...sources.stats].filter(([id, own]) => members.has(id) || !own.isDecommissioned);
+  return { ...sources, stats: new Map(stats) };
+}
+
+export function statusDocument(all: StatusSources): StatusDocument {
+  const sources = withoutDeparted(all);
   const { topology, placement, cluster } = sources;
   const availability = placement && availabilityOf(placement, sources);
   const warnings = [warningsOf, unsavedWarnings, balanceWarnings, ignoredWarnings].flatMap((of) =>
@@ -438,7 +446,7 @@ export function statusDocument(sources: StatusSources): StatusDocument {
     cluster_name: cluster,
     cluster_version: topology === undefined ? null : clusterVersionOf(topology),
     max_cluster_version: topology === undefined ? null : highestCommonVersion(membersOf(topology)),
-    nodes: nodesOf(sources, availability).sort((a, b) => (a.id < b.id ? -1 : 1)),
+    nodes: nodesOf(all, availability).sort((a, b) => (a.id < b.id ? -1 : 1)),
     distinct_keys: distinctKeysOf(sources),
     partitioning: {
       algorithm: hashed ? 'consistent-hashing' : 'range',

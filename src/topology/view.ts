@@ -200,9 +200,12 @@ export class ClusterView {
     return this.#previous?.placement;
   }
 
-  /** Whether keys may have other owners: there are several members, or a migration is running. */
+  /** Whether keys may have other owners: another node is a member, or a migration is running. */
   get hasPeers(): boolean {
-    return (this.placement?.members.length ?? 0) > 1 || this.#previous !== undefined;
+    const members = this.placement?.members.length ?? 0;
+    if (members > 1 || this.#previous !== undefined) return true;
+    // A view of a remote cluster is not that of any node.
+    return members === 1 && this.selfIndex < 0 && this.#self !== '';
   }
 
   /** The mask of the unsharded databases. */

@@ -393,7 +393,7 @@ describe('cluster status', () => {
     const own = { keys: 0, memoryBytes: 0, uptimeMs: 0, isDecommissioned: true };
     const stats = new Map<string, NodeStats>([
       ['c', { ...own, leaveWaitsFor: 'a to get its writes' }],
-      ['d', { ...own, cluster: '' }],
+      ['d', { ...own, cluster: '', roleIssue: 'is not in sync' }],
     ]);
     const views = [...all, memberView('d'), memberView('e')];
     const { nodes } = statusDocument(sourcesOf(three, views, { stats, unresponsive: ['e'] }));

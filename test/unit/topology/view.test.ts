@@ -39,6 +39,16 @@ describe('ClusterView', () => {
     expect([view.selfIndex, view.partitionOf(keyOf('k'))]).toEqual([-1, 0]);
   });
 
+  test('a node that has left a cluster of two is not alone, or it would serve its old keys', () => {
+    const hasPeers = (self: string): boolean => {
+      const view = new ClusterView();
+      view.identify(self);
+      view.setTopology(firstTopology([member('a')], 2));
+      return view.hasPeers;
+    };
+    expect(['a', 'b', ''].map(hasPeers)).toEqual([false, true, false]);
+  });
+
   test('returns the owners from the placement', () => {
     const view = new ClusterView();
     view.identify('b');
