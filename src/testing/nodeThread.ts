@@ -27,7 +27,7 @@ async function start(): Promise<StartMessage> {
     // The member of a cluster would tell clients its address, and they would bypass the relay.
     const cluster = { ...config.cluster, gossipEnabled: false };
     const onStore = (store: Store): void => void parent.on('message', () => restartVersions(store));
-    const node = await startNode({ ...config, cluster }, { onStore });
+    const node = await startNode({ ...config, cluster, hasHitRatioCurve: false }, { onStore });
     // The thread's error fails the test run.
     void node.failure.then((error) => Promise.reject(error));
     return { port: node.port };

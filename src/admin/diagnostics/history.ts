@@ -183,7 +183,7 @@ export class History {
       stray_keys: strayKeys?.(snapshot) ?? 0,
     };
     // The times must increase even if the clock was set back.
-    while ((this.#rows.at(-1)?.[0] ?? 0) >= sample.time_ms) this.#rows.pop();
+    while ((this.#rows.at(-1)?.[0] ?? -Infinity) >= sample.time_ms) this.#rows.pop();
     this.#rows.push(FIELDS.map((name) => sample[name]));
     if (this.#rows.length > CAPACITY) this.#rows.shift();
   }

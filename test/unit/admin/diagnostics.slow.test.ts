@@ -104,6 +104,13 @@ test('the history has rates for 15 minutes, at aligned times, and fits an RPC re
   expect(JSON.stringify(longest).length).toBeLessThan(RPC_BODY_MAX);
 });
 
+test('the history goes on at the time 0, where the fake clock of a test starts', () => {
+  const { timers, history } = startHistory();
+  vi.spyOn(timers, 'nowMs').mockReturnValue(0);
+  timers.advance(4000);
+  expect(history.rows(-1).map(([timeMs]) => timeMs)).toEqual([0]);
+});
+
 test('the rate of hits is never negative, although a hit can become a miss', () => {
   const { timers, history, reads } = startHistory();
   reads.count(0, OUTCOME.hit, 2);
