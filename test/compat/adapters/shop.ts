@@ -5,7 +5,13 @@ import { packageFile } from '../../../src/base/packageRoot.js';
 import { NO_FAULTS } from '../../e2e/support/cluster.js';
 import { freePorts } from '../../e2e/support/ports.js';
 import { TestCluster } from '../../e2e/support/testCluster.js';
-import { browser, copyApplication, type Deployment, startInstance } from './deployment.js';
+import {
+  browser,
+  copyApplication,
+  type Deployment,
+  runProgram,
+  startInstance,
+} from './deployment.js';
 
 /** A copy of the example with its own database, in which tea costs 4. */
 class Shop {
@@ -23,6 +29,10 @@ class Shop {
   /** Changes the database without telling the cache. */
   storePrice(price: number): void {
     writeFileSync(join(this.#folder, 'products.json'), JSON.stringify({ tea: { price } }));
+  }
+
+  runOwnTests(): Promise<string> {
+    return runProgram(this.#folder, ['--test', '--test-reporter=tap', 'test.js'], {});
   }
 
   /** Runs an instance until the test ends, and resolves to its URL. */
@@ -62,6 +72,10 @@ async function startRegions(): Promise<string[]> {
 }
 
 export function describeShop(deployment: Deployment): void {
+  it('passes its own tests, which need no server', async () => {
+    expect(await new Shop().runOwnTests()).toContain('# pass 4\n');
+  });
+
   it('runs as two processes that share the cache, the cart and the limits', async () => {
     const shop = new Shop();
     const [one, two] = await Promise.all([
@@ -69,10 +83,10 @@ export function describeShop(deployment: Deployment): void {
       shop.start(deployment.urls),
     ]);
     expect(await read(`${one}/products/tea`)).toEqual({ price: 4 });
-    expect(await read(`${one}/products?max=4`)).toEqual(['tea']);
+    expect(await read(`${one}/products?max=4`)).toEqual([['tea', { price: 4 }]]);
     shop.storePrice(5);
     expect(await read(`${two}/products/tea`)).toEqual({ price: 4 });
-    expect(await read(`${two}/products?max=4`)).toEqual(['tea']);
+    expect(await read(`${two}/products?max=4`)).toEqual([['tea', { price: 4 }]]);
     await putPrice(two, 6);
     expect(await read(`${one}/products/tea`)).toEqual({ price: 6 });
     expect(await read(`${one}/products?max=4`)).toEqual([]);
@@ -86,7 +100,7 @@ export function describeShop(deployment: Deployment): void {
       statuses.push((await visit(`${two}/orders`, 'POST')).status);
     }
     expect(statuses).toEqual([201, 201, 201, 429]);
-    expect(await (await visit(`${two}/cart`)).json()).toEqual(['tea']);
+    expect(await (await visit(`${two}/cart`)).json()).toEqual([{ id: 'tea', count: 1, price: 6 }]);
   });
 
   it('shares all but the limits between two regions', async () => {
@@ -97,7 +111,7 @@ export function describeShop(deployment: Deployment): void {
     // Slowly, because the shop limits these requests too.
     const eventually = (value: () => Promise<unknown>) => expect.poll(value, { interval: 500 });
     expect(await read(`${us}/products/tea`)).toEqual({ price: 4 });
-    expect(await read(`${us}/products?max=4`)).toEqual(['tea']);
+    expect(await read(`${us}/products?max=4`)).toEqual([['tea', { price: 4 }]]);
     await putPrice(eu, 6);
     await eventually(() => read(`${us}/products/tea`)).toEqual({ price: 6 });
     await eventually(() => read(`${us}/products?max=4`)).toEqual([]);
@@ -108,7 +122,10 @@ export function describeShop(deployment: Deployment): void {
       expect((await visit(`${eu}/orders`, 'POST')).status).toBe(n < 3 ? 201 : 429);
     }
     await visit(`${eu}/cart/cups`, 'POST');
-    await eventually(async () => (await visit(`${us}/cart`)).json()).toEqual(['tea', 'cups']);
+    await eventually(async () => (await visit(`${us}/cart`)).json()).toEqual([
+      { id: 'tea', count: 1, price: 6 },
+      { id: 'cups', count: 1 },
+    ]);
     expect((await visit(`${us}/orders`, 'POST')).status).toBe(201);
   });
 }
