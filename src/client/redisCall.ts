@@ -136,7 +136,7 @@ export function parseCall(command: string, rest: readonly unknown[]): ParsedCall
 const HEAD = { version: 3, watched: NOT_WATCHING } as const;
 const LENGTH_BYTES = 4;
 const SLAB_BYTES = 16 * 1024;
-/** Requests share a buffer, as small `Buffer`s do, because allocating one costs more than a call. */
+/** Requests share a buffer, as small `Buffer`s do, because allocating one each is slow. */
 let slab = new FrameWriter(0);
 
 function writeWord(writer: FrameWriter, word: Key): void {

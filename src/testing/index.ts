@@ -30,7 +30,7 @@ import type { StartMessage, TestNodeOptions, ThreadData } from './threadMessages
 
 export type { TestNodeOptions } from './threadMessages.js';
 
-/** A node for tests. Its functions need no `this`, so they can be hooks: `afterEach(node.reset)`. */
+/** A node for tests. Its functions need no `this`, and can be hooks: `afterEach(node.reset)`. */
 export interface TestNode extends AsyncDisposable {
   /** For an application that connects by itself. It also serves the REST API. */
   readonly url: string;

@@ -13,7 +13,7 @@ const parent = parentPort as MessagePort;
 // Each thread has its own modules, so this changes the clock of the node alone.
 systemClock.nowMs = () => Number(Atomics.load(time, 0));
 
-/** An item's expiry is relative to its version, so the next test must not inherit this one's time. */
+/** An expiry is relative to its item's version, so a test must not inherit another's time. */
 async function restartVersions(store: Store): Promise<void> {
   for (const arena of store.arenas) while (!arena.restartVersions()) await sleep(systemTimers, 1);
   parent.postMessage('restarted');

@@ -108,7 +108,7 @@ export class MultiQueue implements Runner {
     return promise;
   }
 
-  /** One node could run keys of several slots, but a program must not depend on its cluster's size. */
+  /** A lone node could run keys of several slots, but the program would then fail on a cluster. */
   #check(key: Key, options: object): void {
     const name = Object.keys(options).find((name) => name === 'wait' || READ_OPTIONS.has(name));
     if (name !== undefined)
