@@ -14,11 +14,13 @@ import type { FeedReader } from '../../store/feedReader.js';
 import { type Member, membersOf, type Topology } from '../../topology/topology.js';
 import { ClusterView } from '../../topology/view.js';
 import { ReadNotifier } from '../repair/readNotifier.js';
-import { HINT_LIMITS, HintStore } from '../replication/hints/hintedHandoff.js';
 import type { OutboxLimits } from '../replication/outbox.js';
 import { dividedOutboxLimits } from '../replication/peerState.js';
 import type { ReplicationProgress } from '../replication/replicationProgress.js';
 import { Forwarder } from '../transport/forwarder.js';
+import { Backlog, type BacklogDeps } from './backlog.js';
+import type { Doubt } from './forgetting.js';
+import { Gaps, type GapsDeps, UNKNOWN_MEMBERS } from './gaps.js';
 import { type Contact, RemoteContacts, type RemoteContactsDeps } from './remoteContacts.js';
 import { RemoteMember, type RemoteMemberDeps } from './remoteMember.js';
 import { FETCH_TIMEOUT_MS, Resync, type ResyncDeps } from './resync.js';
@@ -27,15 +29,16 @@ import { TopologyWatch, type TopologyWatchDeps } from './topologyWatch.js';
 
 export interface RemoteClusterDeps
   extends Omit<TopologyWatchDeps, 'onTopology'>,
-    Omit<ResyncDeps, 'forwarder' | 'lastContact' | 'connected'>,
+    Omit<ResyncDeps, 'forwarder' | 'lastContact' | 'connected' | 'doubtAbout'>,
+    BacklogDeps,
     RemoteContactsDeps,
     Pick<RemoteMemberDeps, 'clocks'> {
   /** The name of the local cluster. */
   readonly localName: string;
   readonly progress: Pick<ReplicationProgress, 'maxVersionLeadMs' | 'requestTick' | 'replicaState'>;
-  /** The memory for queued writes and for hints, each over all members. */
+  readonly store: ResyncDeps['store'] & GapsDeps['store'];
+  /** The memory for queued writes, over all members. */
   readonly queueBytes: number;
-  readonly hintBytes: number;
 }
 
 /** One node's view of a remote cluster. Sent between nodes as JSON. */
@@ -59,6 +62,8 @@ export interface RemoteReport {
 }
 
 const REJECTION_LOG_INTERVAL_MS = 60_000;
+/** The last writes before a crash are the newest, so a resync within this time still finds them. */
+const CRASH_RESYNC_MS = 10_000;
 
 /** Uses the client address, because a remote member's peer address may be unreachable from here. */
 function withClientAddress(member: Member): Member {
@@ -73,11 +78,14 @@ export class RemoteCluster {
   readonly #members = new Map<string, RemoteMember>();
   /** The owners of each slot, computed lazily. */
   readonly #routes = new Array<readonly RemoteMember[] | undefined>(SLOTS);
-  readonly #hintStore: HintStore;
+  readonly #gaps: Gaps;
+  readonly #backlog: Backlog;
+  /** The members with a lost gap that have resynced, and whose last check is scheduled. */
+  readonly #refilled = new Set<string>();
   readonly #lastContact: RemoteContacts;
   readonly #resync: Resync;
   readonly #topologyWatch: TopologyWatch;
-  readonly #unsubscribe: () => void;
+  readonly #unsubscribes: (() => void)[];
   readonly #limits: OutboxLimits;
   /** Set before the links are opened, so that each starts with its final share of the memory. */
   #memberCount = 0;
@@ -89,14 +97,21 @@ export class RemoteCluster {
   #rejectedWrites = 0;
   #rejectionLoggedMs = Number.NEGATIVE_INFINITY;
   #wasSeparated = false;
+  /** The peers that may hold a backlog for the remote cluster. */
+  #writers: readonly string[] = [];
+  /** After a crash, the monotonic time by which the members have to be connected. */
+  #crashDeadlineMs: number;
 
   constructor(deps: RemoteClusterDeps) {
     this.#deps = deps;
     this.#limits = dividedOutboxLimits(deps.queueBytes, () => this.#memberCount);
-    const limits = { ...HINT_LIMITS, memoryBytes: deps.hintBytes };
-    // Hints need no file: after a restart of this node, the remote members resync from it.
-    this.#hintStore = new HintStore({ ...deps, limits, location: undefined });
     this.#lastContact = new RemoteContacts(deps);
+    this.#gaps = new Gaps(deps, this.#lastContact.contact?.timeMs ?? 0);
+    this.#gaps.flush();
+    this.#backlog = new Backlog(deps, this.#gaps);
+    const crashResyncMs = this.#gaps.hasCrashed ? CRASH_RESYNC_MS : Number.POSITIVE_INFINITY;
+    this.#crashDeadlineMs = deps.clock.monotonicMs() + crashResyncMs;
+    this.#checkWriters();
     const forwarder = new Forwarder({ ...deps, self: () => `of ${deps.localName}` });
     this.notifier = new ReadNotifier({
       ...deps,
@@ -114,6 +129,7 @@ export class RemoteCluster {
       ...deps,
       forwarder,
       lastContact: this.#lastContact,
+      doubtAbout: (id) => this.#doubtAbout(id),
       connected: (id) => {
         const remoteMember = this.#members.get(id);
         return remoteMember?.isConnected ? remoteMember.member : undefined;
@@ -121,11 +137,69 @@ export class RemoteCluster {
     });
     const onTopology = (topology: Topology): void => this.#onRemoteTopology(topology);
     this.#topologyWatch = new TopologyWatch({ ...deps, onTopology });
-    this.#unsubscribe = deps.view.onTopology(() => {
+    const onLocalTopology = (): void => {
       // Remote nodes may have sent writes to the previous owners.
       this.#resync.scheduleAll();
       this.#syncMembers();
-    });
+      this.#checkWriters();
+    };
+    this.#unsubscribes = [
+      deps.view.onTopology(onLocalTopology),
+      deps.view.onLiveness(() => this.#checkWriters()),
+    ];
+  }
+
+  /** A peer that is gone takes its backlog along. With a data directory, it may yet bring it back. */
+  #checkWriters(): void {
+    const { view } = this.#deps;
+    const { isPersistent } = this.#backlog.hintStore;
+    const writers = view.peerIds.filter((id) => isPersistent || view.isAlive(id));
+    if (this.#writers.some((id) => !writers.includes(id))) this.#loseBacklogs();
+    this.#writers = writers;
+  }
+
+  /** A peer that is down by now cannot deliver its own backlog in time. */
+  #onBacklogEnd(id: string): void {
+    this.#resync.schedule(id);
+    if (!this.#gaps.isLost(id) && this.#deps.view.down.length > 0)
+      this.#members.get(id)?.loseBacklog();
+  }
+
+  /** For writes that were lost outside this node's queues. A member that keeps up resyncs them. */
+  #loseBacklogs(): void {
+    if (this.#members.size === 0) this.#gaps.lose(UNKNOWN_MEMBERS);
+    for (const member of this.#members.values()) if (member.hasBacklog) member.loseBacklog();
+  }
+
+  #doubtAbout(id: string): Doubt | undefined {
+    const gap = this.#gaps.get(id);
+    if (gap === undefined || !this.#gaps.isLost(id) || !this.#deps.store.hasEvicted)
+      return undefined;
+    const isShared = (key: Uint8Array): boolean =>
+      this.#ownerIdsOf(key).every((owner) => this.#gaps.isLost(owner));
+    return { gap, durable: this.#remoteView.durable, isShared };
+  }
+
+  #ownerIdsOf(key: Uint8Array): string[] {
+    return [
+      ...new Set(this.#remoteView.groupsOf(key).flatMap((group) => group.map(({ id }) => id))),
+    ];
+  }
+
+  /**
+   * A gap closes once both sides have resynced. A lost one is checked once more before that, because
+   * this node may have evicted a write before the member could fetch it.
+   */
+  #closeGapIfDone(id: string, member: RemoteMember): void {
+    if (this.#gaps.get(id) === undefined) return;
+    if (!member.isCaughtUp) this.#refilled.delete(id);
+    else if (this.#gaps.isLost(id) && !this.#refilled.has(id)) {
+      this.#refilled.add(id);
+      if (this.#deps.store.hasEvicted) this.#resync.schedule(id);
+    } else if (!this.#resync.isBehind(id)) {
+      this.#refilled.delete(id);
+      this.#gaps.close(id);
+    }
   }
 
   /** With primaries, a cluster accepts replicated writes only from its own in-sync members. */
@@ -155,10 +229,20 @@ export class RemoteCluster {
       this.#inheritLag(known);
       this.#formerWholeValues += known.sender.sentWholeValues;
       known.stop();
+      known.saveBacklog();
       this.#topologyWatch.remove(known);
       this.#members.delete(id);
     }
-    this.#resync.setMembers([...members.keys()]);
+    const ids = [...members.keys()];
+    this.#resync.setMembers(ids);
+    // The hints and gaps of the last run wait for the remote topology.
+    if (this.#remoteView.topology !== undefined) {
+      this.#backlog.setMembers(ids, (key) => (ids.length > 0 ? this.#ownerIdsOf(key) : []));
+      this.#gaps.setMembers(
+        ids,
+        ids.filter((id) => !this.#members.has(id)),
+      );
+    }
     this.#memberCount = members.size;
     for (const [id, member] of members)
       if (!this.#members.has(id)) this.#members.set(id, this.#open(member));
@@ -178,7 +262,8 @@ export class RemoteCluster {
     const deps: RemoteMemberDeps = {
       ...this.#deps,
       limits: this.#limits,
-      hintStore: this.#hintStore,
+      hintStore: this.#backlog.hintStore,
+      gaps: this.#gaps,
       topologyWatch: this.#topologyWatch,
       resyncRequest: (isCheck) => resyncRequest(localName, view.self, isCheck),
       onConnectionChange: (id, isUp) => {
@@ -187,7 +272,7 @@ export class RemoteCluster {
         else this.#resync.scheduleAll();
         progress.requestTick();
       },
-      onBacklogDelivered: (id) => this.#resync.schedule(id),
+      onBacklogEnd: (id) => this.#onBacklogEnd(id),
       isDurable: (key) => this.#remoteView.isDurable(key),
       onRejected: (status) => this.#onRejected(member.id, status),
     };
@@ -210,6 +295,7 @@ export class RemoteCluster {
   put(feed: FeedReader, nowMs: number): void {
     if (this.#members.size === 0) {
       this.#behindSinceMs ??= this.#deps.clock.monotonicMs();
+      this.#backlog.putUnrouted(feed, nowMs);
       return;
     }
     this.#sentWrites++;
@@ -247,7 +333,14 @@ export class RemoteCluster {
     for (const [id, member] of this.#members) {
       member.tick(nowMs);
       if (resyncRequests & member.resyncBit) this.#resync.schedule(id, true);
+      this.#closeGapIfDone(id, member);
     }
+    if (nowMs >= this.#crashDeadlineMs) {
+      this.#crashDeadlineMs = Number.POSITIVE_INFINITY;
+      this.#loseBacklogs();
+    }
+    this.#backlog.hintStore.flush();
+    this.#gaps.flush();
     if (view.selfIndex < 0) return;
     this.#lastContact.tick(nowMs);
     const { topology } = this.#remoteView;
@@ -317,9 +410,16 @@ export class RemoteCluster {
   }
 
   stop(): void {
-    this.#unsubscribe();
+    for (const unsubscribe of this.#unsubscribes) unsubscribe();
     this.#topologyWatch.stop();
     this.#resync.stop();
-    for (const member of this.#members.values()) member.stop();
+    const { hintStore } = this.#backlog;
+    if (Number.isFinite(this.#crashDeadlineMs)) this.#loseBacklogs();
+    for (const member of this.#members.values()) {
+      member.stop();
+      if (hintStore.isPersistent) member.saveBacklog();
+    }
+    hintStore.close();
+    this.#gaps.stop();
   }
 }

@@ -1,8 +1,9 @@
 /**
  * The stream of this node's writes to one member of a remote cluster. As for a peer, writes are
  * queued, then become hints. Once a hint is lost the member must resync anyway, so nothing more is
- * stored for it: a remote cluster that stays down costs local writes almost nothing. The lost
- * writes count as lag until the member reports that its resync is complete.
+ * stored for it: a remote cluster that stays down costs local writes almost nothing. The remaining
+ * hints go too, because a discarded write may have replaced any of them. The lost writes are
+ * recorded in `gaps.ts`, and count as lag until the member reports that its resync is complete.
  *
  * A late write may find that a newer value has been evicted, and take its place. Both sides
  * therefore resync after a backlog, which brings the newer value back from the other cluster.
@@ -17,6 +18,7 @@ import { MemberStream, type MemberStreamDeps } from '../replication/memberStream
 import type { OutboxLimits } from '../replication/outbox.js';
 import type { FeedRecord } from '../replication/replicatedWrite.js';
 import type { LinkFactory } from '../transport/peerLink.js';
+import type { Gaps } from './gaps.js';
 import { resyncBitOf } from './resyncRequest.js';
 import type { TopologyWatch } from './topologyWatch.js';
 
@@ -28,10 +30,12 @@ export interface RemoteMemberDeps extends MemberStreamDeps {
   /** The client name of the link. */
   readonly linkName: string;
   readonly limits: OutboxLimits;
+  readonly gaps: Gaps;
   readonly topologyWatch: Pick<TopologyWatch, 'onUp' | 'onDown' | 'onResponse' | 'onKeyRejected'>;
   readonly resyncRequest: (isCheck: boolean) => Uint8Array;
   readonly onConnectionChange: (id: string, isUp: boolean) => void;
-  readonly onBacklogDelivered: (id: string) => void;
+  /** Called when a backlog has been delivered, and when it is lost. */
+  readonly onBacklogEnd: (id: string) => void;
   readonly onRejected: (status: number) => void;
   /** Whether the remote cluster keeps the key in a durable database. */
   readonly isDurable: (key: Uint8Array) => boolean;
@@ -49,8 +53,13 @@ export class RemoteMember extends MemberStream {
   readonly resyncBit: number;
   readonly #deps: RemoteMemberDeps;
   #send: ((frame: Uint8Array) => void) | undefined;
-  /** Settles the RESYNC request in flight. */
-  #onResyncResponse: ((isAcked: boolean) => void) | undefined;
+  /** At first, because this node's last run, or a former member, may have left writes behind. */
+  #needsResync = true;
+  #isRequestInFlight = false;
+  /** Whether a write was lost, and the member has yet to accept a request that covers it. */
+  #isDiscarding = false;
+  /** Whether writes were discarded since the last tick. */
+  #hasNewLoss = false;
   /** Whether writes were discarded since the last RESYNC request was sent. */
   #hasDiscarded = false;
   /** The time of the oldest undelivered write that is not in the queue, monotonic. */
@@ -80,8 +89,8 @@ export class RemoteMember extends MemberStream {
     this.resyncBit = resyncBitOf(deps.name, member.id);
     this.#behindSinceMs = behindSinceMs;
     this.#lastHintedMs = deps.clock.monotonicMs();
-    // The writes that this node made before it knew of the member were not queued for it.
-    deps.hintStore.hints.markNeedsRepair(member.id);
+    deps.gaps.onDown(member.id, deps.clock.nowMs());
+    if (deps.gaps.isLost(member.id)) this.loseBacklog();
     this.start();
   }
 
@@ -91,6 +100,7 @@ export class RemoteMember extends MemberStream {
     log.info({ remote, peer: id }, 'connected to a node of a remote cluster');
     this.#send = send;
     this.#isOutageLogged = false;
+    this.#deps.gaps.onUp(id);
     topologyWatch.onUp(this, send);
     // The member may have restarted, and lost the hints that it had applied.
     this.hintDispatcher.abandonBatch();
@@ -102,11 +112,23 @@ export class RemoteMember extends MemberStream {
     if (this.isStopped) return;
     this.#logOutage();
     if (this.#send === undefined) return;
+    this.#recordCut();
     this.#send = undefined;
     this.sender.disconnect();
     this.#settleResync(false);
     this.#deps.onConnectionChange(this.member.id, false);
     this.#deps.topologyWatch.onDown(this);
+  }
+
+  #recordCut(): void {
+    const { gaps, clock } = this.#deps;
+    gaps.onDown(this.member.id, clock.nowMs() - this.silentMs);
+    this.#openGap();
+  }
+
+  #openGap(): void {
+    const { gaps, clock } = this.#deps;
+    gaps.open(this.member.id, clock.nowMs() - this.lagMs(clock.monotonicMs()));
   }
 
   #logOutage(): void {
@@ -138,8 +160,14 @@ export class RemoteMember extends MemberStream {
     return this.isConnected && this.lagRecords > 0;
   }
 
-  get #needsResync(): boolean {
-    return this.#deps.hintStore.hints.needsRepair(this.member.id);
+  /** Whether the member is down, or far behind. The other nodes are then likely to have a backlog too. */
+  get hasBacklog(): boolean {
+    return !this.isConnected || this.#backlogMs !== undefined || this.#isDiscarding;
+  }
+
+  /** Whether the member has applied or fetched all but the latest writes. */
+  get isCaughtUp(): boolean {
+    return !this.hasBacklog && !this.#needsResync && this.#behindSinceMs === undefined;
   }
 
   /** Unacknowledged writes, including hints, but not those that are left to a resync. */
@@ -160,13 +188,13 @@ export class RemoteMember extends MemberStream {
 
   /** Queues a local write. `nowMs` is Unix time. */
   put(record: FeedRecord, nowMs: number): void {
-    if (this.isConnected || !this.#needsResync) this.sender.put(record, nowMs);
+    if (this.isConnected || !this.#isDiscarding) this.sender.put(record, nowMs);
     else this.#onDiscarded();
   }
 
   protected onDropped(frames: readonly Uint8Array[]): void {
     const { clock, hintStore } = this.#deps;
-    if (this.#needsResync) this.#onDiscarded();
+    if (this.#isDiscarding) this.#onDiscarded();
     else {
       this.#markBehind();
       hintStore.addFrames(this.member.id, frames, clock.monotonicMs());
@@ -175,7 +203,30 @@ export class RemoteMember extends MemberStream {
 
   #onDiscarded(): void {
     this.#hasDiscarded = true;
+    this.#hasNewLoss = true;
     this.#markBehind();
+  }
+
+  /** Call when some write for the member is lost, which may be one of another node. */
+  loseBacklog(): void {
+    const { hintStore, onBacklogEnd } = this.#deps;
+    this.#onDiscarded();
+    this.#isDiscarding = true;
+    this.#needsResync = true;
+    hintStore.hints.discardFor(this.member.id);
+    this.hintDispatcher.abandonBatch();
+    if (!this.isConnected) this.sender.discard();
+    this.#recordLosses();
+    onBacklogEnd(this.member.id);
+  }
+
+  #recordLosses(): void {
+    const { hintStore, gaps } = this.#deps;
+    if (hintStore.hints.needsRepair(this.member.id)) this.loseBacklog();
+    if (!this.#hasNewLoss) return;
+    this.#hasNewLoss = false;
+    this.#openGap();
+    gaps.lose(this.member.id);
   }
 
   /** A hint is younger than its write and may be lost, so its own age is not enough. */
@@ -186,22 +237,28 @@ export class RemoteMember extends MemberStream {
   }
 
   protected requestRepair(callback: (isAcked: boolean) => void): void {
-    if (this.#onResyncResponse !== undefined) {
-      callback(false);
-      return;
-    }
+    this.loseBacklog();
+    callback(true);
+  }
+
+  /** The request follows the hints, except those that wait for their timestamps. */
+  #requestResyncIfDue(): void {
+    const { hintStore, clocks, limits, resyncRequest } = this.#deps;
+    if (!this.#needsResync || this.#isRequestInFlight || this.#send === undefined) return;
+    if (this.sender.bytes > limits.window) return;
+    if (hintStore.hints.hasBelow(this.member.id, clocks.minFutureVersion)) return;
     this.#hasDiscarded = false;
-    this.#onResyncResponse = callback;
-    this.#send?.(this.#deps.resyncRequest(false));
+    this.#isRequestInFlight = true;
+    this.#send(resyncRequest(false));
   }
 
   #settleResync(isAcked: boolean): void {
-    const callback = this.#onResyncResponse;
-    this.#onResyncResponse = undefined;
+    this.#isRequestInFlight = false;
     // The resync may have passed the keys of writes that were discarded after the request.
-    const isCovered = isAcked && !this.#hasDiscarded;
-    if (isCovered && this.#behindSinceMs !== undefined) this.#nextCheckMs = 0;
-    callback?.(isCovered);
+    if (!isAcked || this.#hasDiscarded) return;
+    this.#needsResync = false;
+    this.#isDiscarding = false;
+    if (this.#behindSinceMs !== undefined) this.#nextCheckMs = 0;
   }
 
   /** Sends the queued writes and hints. `nowMs` is monotonic. */
@@ -209,7 +266,9 @@ export class RemoteMember extends MemberStream {
     const { sender } = this;
     sender.flush();
     sender.tick(nowMs);
+    this.#recordLosses();
     this.hintDispatcher.tick(nowMs);
+    this.#requestResyncIfDue();
     if (this.isConnected) this.#lastHintedMs = nowMs;
     else if (nowMs - this.#lastHintedMs > HINT_INTERVAL_MS) {
       this.#lastHintedMs = nowMs;
@@ -225,10 +284,11 @@ export class RemoteMember extends MemberStream {
     const queuedMs = this.#queuedMs(nowMs);
     if (this.isConnected ? queuedMs > BACKLOG_MS : this.lagRecords > 0) this.#backlogMs = nowMs;
     if (this.#backlogMs === undefined || !this.isConnected) return;
+    this.#openGap();
     if (this.lagRecords > 0 && nowMs - queuedMs <= this.#backlogMs) return;
     this.#backlogMs = undefined;
-    this.#deps.hintStore.hints.markNeedsRepair(this.member.id);
-    this.#deps.onBacklogDelivered(this.member.id);
+    this.#needsResync = true;
+    this.#deps.onBacklogEnd(this.member.id);
   }
 
   #checkCaughtUp(nowMs: number): void {
@@ -242,9 +302,10 @@ export class RemoteMember extends MemberStream {
     }
   }
 
-  /** Closes the link, and discards what has not been delivered. */
-  override stop(): void {
-    super.stop();
-    this.#deps.hintStore.hints.discardFor(this.member.id);
+  /** Call after `stop`. Turns the queue into hints, for another link to the member or another run. */
+  saveBacklog(): void {
+    this.#recordCut();
+    this.sender.dropAll();
+    this.#recordLosses();
   }
 }

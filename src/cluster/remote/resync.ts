@@ -7,14 +7,17 @@
  * member has restarted. A trigger during a pass may concern keys behind the cursor, so another pass
  * follows.
  *
+ * If the member has lost writes of this node, the pass begins with `forgetting.ts`.
+ *
  * It copies no key that this node has evicted or cleared, and nothing while the clusters are
  * separated (`remoteContacts.ts`).
  */
 import { ALL_DATABASES, CLEAR_ALL, DATABASES, storedKey } from '../../base/databases.js';
-import { attempt, runTask } from '../../base/task.js';
+import { attempt, interrupt, pause, runTask, type Task } from '../../base/task.js';
 import type { TokenBucket } from '../../base/tokenBucket.js';
 import { versionTimeMs } from '../../base/versionTime.js';
 import type { SendRequest } from '../../pipeline/scan.js';
+import { OFFERS, readWalkPage, type Selection, selectsNothing } from '../../pipeline/walk.js';
 import { LEVEL_QUORUM } from '../../protocol/wire.js';
 import type { Store } from '../../store/store.js';
 import type { Member, Topology } from '../../topology/topology.js';
@@ -25,6 +28,7 @@ import type { NodeContext } from '../replication/nodeContext.js';
 import { decodeReplicaResponse, quorumPeekRequest } from '../replication/replicaRequests.js';
 import type { ReplicationProgress } from '../replication/replicationProgress.js';
 import type { Forwarder } from '../transport/forwarder.js';
+import { type Doubt, forgetPage } from './forgetting.js';
 import type { RemoteContacts } from './remoteContacts.js';
 
 export interface ResyncDeps extends Omit<NodeContext, 'progress'> {
@@ -40,6 +44,8 @@ export interface ResyncDeps extends Omit<NodeContext, 'progress'> {
   readonly lastContact: Pick<RemoteContacts, 'advance' | 'isSeparated'>;
   /** Returns the remote member if its link is up. */
   readonly connected: (id: string) => Member | undefined;
+  /** Undefined unless the member may lack writes that this node has evicted. */
+  readonly doubtAbout: (id: string) => Doubt | undefined;
 }
 
 /** All times are monotonic, except `deferredUntilMs`. */
@@ -48,6 +54,8 @@ interface Pass {
   readonly run: string | undefined;
   readonly startedMs: number;
   cursor: bigint;
+  /** That of the walk for `forgetPage`; undefined once it is complete. */
+  forgetCursor: bigint | undefined;
   /** The first trigger since the start. */
   triggeredMs?: number;
   /** Unix time, as in `Applied`. */
@@ -68,6 +76,12 @@ interface Source {
   run?: string;
   pass?: Pass | undefined;
   isFailureLogged?: boolean;
+}
+
+interface ForgetOptions extends Pick<TransferDeps, 'source'> {
+  /** The keys of this node, except those of its durable databases. */
+  readonly held: Selection;
+  readonly shouldContinue: () => boolean;
 }
 
 /** Counts from the end of a pass, which may take longer than this. */
@@ -119,6 +133,11 @@ export class Resync {
   /** Whether a resync from a connected member is running or outstanding. */
   get isPending(): boolean {
     return this.#connectedSources.some(([, source]) => this.#isOutstanding(source));
+  }
+
+  /** Whether no complete pass has followed the last trigger for a member. */
+  isBehind(id: string): boolean {
+    return this.#sources.get(id)?.behindSinceMs !== undefined;
   }
 
   /** For how long this node may have lacked writes of any member, connected or not. */
@@ -219,9 +238,11 @@ export class Resync {
   /** Returns the pass to resume, or a new one. The probe has brought `source.run` up to date. */
   #passOf(source: Source): Pass {
     const { pass, run } = source;
-    if (pass !== undefined && pass.run === run && pass.cursor !== 0n) return pass;
+    const hasCursor = (pass?.forgetCursor ?? pass?.cursor ?? 0n) !== 0n;
+    if (pass !== undefined && pass.run === run && hasCursor) return pass;
     const deferredUntilMs = Number.POSITIVE_INFINITY;
-    source.pass = { run, startedMs: this.#nowMs, cursor: 0n, deferredUntilMs, unreadableKeys: 0 };
+    const cursors = { cursor: 0n, forgetCursor: 0n };
+    source.pass = { run, startedMs: this.#nowMs, ...cursors, deferredUntilMs, unreadableKeys: 0 };
     return source.pass;
   }
 
@@ -293,12 +314,15 @@ export class Resync {
       target: { sendBatch: this.#deps.sendLocalBatch },
     };
     const held = selectByOwners(view, ([holders]) => isAmong(holders, view.self));
+    // The link may reconnect between two requests, to a member that has restarted.
+    const shouldContinue = (): boolean =>
+      !this.#isStopped && connected(member.id) !== undefined && source.run === pass.run;
+    const forgetting = this.#forget(member.id, pass, { ...deps, held, shouldContinue });
+    if (!(await new Promise<boolean>((done) => runTask(attempt(forgetting), done)))) return false;
     const task = transfer(deps, {
       selection: { ...held, databases: ALL_DATABASES },
       cursor: pass.cursor,
-      // The link may reconnect between two requests, to a member that has restarted.
-      shouldContinue: () =>
-        !this.#isStopped && connected(member.id) !== undefined && source.run === pass.run,
+      shouldContinue,
       onStep: (step) => {
         this.stats.items += step.repaired;
         pass.cursor = step.cursor;
@@ -312,6 +336,26 @@ export class Resync {
     if (items > 0)
       log.info({ remote, peer: member.id, items }, 'copied missing keys from a remote cluster');
     return complete;
+  }
+
+  /** Continues the walk that removes the member's copies of keys whose writes may be lost. */
+  *#forget(peer: string, pass: Pass, { source, held, shouldContinue }: ForgetOptions): Task {
+    const { name: remote, log, clock, timers, bandwidth, sendLocalBatch, doubtAbout } = this.#deps;
+    const deps = { clock, local: sendLocalBatch, remote: source.sendBatch };
+    const doubt = doubtAbout(peer);
+    const databases = (held.databases ?? ALL_DATABASES) & ~(doubt?.durable ?? 0);
+    const selection = { ...held, databases };
+    let keys = 0;
+    while (doubt !== undefined && pass.forgetCursor !== undefined && !selectsNothing(selection)) {
+      const page = yield* readWalkPage(source.send, selection, OFFERS, pass.forgetCursor);
+      if (!shouldContinue()) interrupt();
+      keys += yield* forgetPage(deps, doubt, page.frame);
+      pass.forgetCursor = page.cursor === 0n ? undefined : page.cursor;
+      yield* pause(timers, Math.max(PAGE_PAUSE_MS, Math.ceil(bandwidth.take(page.frame.length))));
+    }
+    pass.forgetCursor = undefined;
+    if (keys > 0)
+      log.warn({ remote, peer, keys }, 'removed keys from a remote cluster that has missed writes');
   }
 
   stop(): void {

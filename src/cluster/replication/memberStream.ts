@@ -107,6 +107,11 @@ export abstract class MemberStream {
     else if (nowMs - this.#lastResponseMs > this.#ackTimeoutMs) this.#link.drop();
   }
 
+  /** See `Link.silentMs`. */
+  protected get silentMs(): number {
+    return this.#link.silentMs ?? 0;
+  }
+
   get up(): boolean {
     return this.#link.up;
   }

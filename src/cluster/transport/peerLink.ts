@@ -69,6 +69,8 @@ export interface Link {
   readonly failed: boolean;
   /** Bytes buffered for sending, if the transport buffers. */
   readonly unsentBytes?: number;
+  /** For how long the last connection had been silent, if it was reset for that; otherwise 0. */
+  readonly silentMs?: number;
   /** Starts connecting. */
   start(): void;
   /** Resets the current connection, then reconnects. */
@@ -124,6 +126,7 @@ const MAX_MESSAGE_BYTES = 2 ** 30;
 
 /** A `Link` over a WebSocket. */
 export class PeerLink implements Link {
+  silentMs = 0;
   readonly #deps: PeerLinkDeps;
   readonly #reader = new ResponseReader();
   #socket: WebSocket | undefined;
@@ -225,6 +228,7 @@ export class PeerLink implements Link {
       silentMs = isAlive ? 0 : silentMs + KEEPALIVE_INTERVAL_MS;
       receivedBytes = stream.bytesRead;
       unwritten = unwrittenBytes(stream);
+      this.silentMs = silentMs > IDLE_TIMEOUT_MS ? silentMs : 0;
       if (silentMs > IDLE_TIMEOUT_MS && !this.#deps.isPeerBusy?.()) this.drop();
       else if (silentMs > 0) socket.ping();
     });

@@ -418,3 +418,61 @@ describe('two single nodes', () => {
     expect(await west.values(keysOf('new'))).toEqual(['east']);
   });
 });
+
+describe('a full cluster that evicts its writes during an outage', () => {
+  const link = new PortForwarder();
+  const [east, west] = [new Region('east'), new Region('west')];
+  const folder = tempDir();
+  const settle = () => Promise.all([east.waitFor(SETTLED), west.waitFor(SETTLED)]);
+
+  beforeAll(async () => {
+    await Promise.all([east.listen(link, 1), west.listen(link, 1)]);
+    const small = ['--memory', '24mb', '--policy', 'fifo'];
+    await Promise.all([
+      east.start(west, ['--remote-key', `west=${keyOf('west')}`, '--data-dir', folder, ...small]),
+      west.start(east, ['--remote-key', `east=${keyOf('east')}`, '--memory', '128mb']),
+    ]);
+  });
+
+  afterAll(async () => {
+    await stopClusters();
+    link.close();
+  });
+
+  it.each([
+    ['SIGTERM', 'new', 'old'],
+    ['SIGKILL', undefined, undefined],
+  ] as const)(
+    'leaves no old value behind, although it is stopped by %s',
+    async (signal, ...seen) => {
+      const named = (name: string): string[] => keysOf(`${signal} ${name}`);
+      const [changed, deleted, unchanged] = [named('changed'), named('deleted'), named('same')];
+      await settle();
+      await east.write([...changed, ...deleted, ...unchanged], 'old');
+      await withClients([east, west], 2, async (inEast) => void (await inEast.set(signal, 'job')));
+      await west.waitForValue(unchanged, 'old');
+      await settle();
+      link.cut();
+      await east.waitFor({ state: 'disconnected' });
+      await west.write(named('only west'), 'west');
+      await east.write(changed, 'new');
+      await east.write(deleted, undefined);
+      await withClients([east, west], 0, async (inEast) => {
+        const page = new Uint8Array(50_000);
+        for (let n = 0; n < 560; n++) await inEast.set(`${signal} page ${n}`, page);
+      });
+      expect(await east.values(changed)).toEqual([undefined]);
+      await east.cluster.at(0).stop(signal);
+      await east.cluster.launch(0);
+      link.heal();
+      await west.waitForValue(changed, seen[0]);
+      await settle();
+      expect(await west.values(unchanged)).toEqual([seen[1]]);
+      expect(await west.values(deleted)).toEqual([undefined]);
+      expect(await west.values(named('only west'))).toEqual(['west']);
+      await withClients([east, west], 2, async (_, inWest) =>
+        expect(await inWest.get(signal)).toBe('job'),
+      );
+    },
+  );
+});

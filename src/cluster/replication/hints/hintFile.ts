@@ -62,9 +62,14 @@ const EMPTY = new Uint8Array(0);
  * Loads the hint file and converts its times to this process's monotonic clock. Throws `InputError`
  * if the file is encrypted with a key that the device does not have.
  */
-export function readHints(device: Device, folder: string, clock: Clock): LoadedHints {
-  if (!device.list(folder).includes(HINT_FILE)) return { hints: [], corruptBytes: 0 };
-  const path = join(folder, HINT_FILE);
+export function readHints(
+  device: Device,
+  folder: string,
+  clock: Clock,
+  fileName = HINT_FILE,
+): LoadedHints {
+  if (!device.list(folder).includes(fileName)) return { hints: [], corruptBytes: 0 };
+  const path = join(folder, fileName);
   const file = readWholeFile(device, path);
   // The journal is replayed into the live hints, keyed by node and key.
   const live = new Map<string, AddressedHint>();
@@ -88,6 +93,8 @@ export function readHints(device: Device, folder: string, clock: Clock): LoadedH
 export interface HintLocation {
   readonly device: Device;
   readonly folder: string;
+  /** Default: `HINT_FILE`. */
+  readonly fileName?: string;
 }
 
 export interface HintFileDeps extends HintLocation, Pick<Runtime, 'clock' | 'random'> {
@@ -100,10 +107,10 @@ class Journal {
   readonly file: DeviceFile;
   readonly #blocks: BlockWriter;
 
-  constructor({ device, folder, random }: HintFileDeps) {
+  constructor({ device, folder, random, fileName = HINT_FILE }: HintFileDeps) {
     device.makeFolder(folder);
     this.#blocks = new BlockWriter(HINT_MAGIC, device.keys ?? NO_KEYS, random);
-    this.file = device.create(join(folder, HINT_FILE + TEMP_SUFFIX));
+    this.file = device.create(join(folder, fileName + TEMP_SUFFIX));
   }
 
   get bytes(): number {
@@ -212,7 +219,7 @@ export class HintFile implements HintJournal {
     const replaced = this.#journal;
     [this.#journal, this.#copy] = [journal, undefined];
     replaced?.file.close();
-    const path = join(this.#deps.folder, HINT_FILE);
+    const path = join(this.#deps.folder, this.#deps.fileName ?? HINT_FILE);
     this.#deps.device.rename(path + TEMP_SUFFIX, path);
   }
 

@@ -52,9 +52,9 @@ export class HintStore {
     file.rewrite(this.hints.all());
   }
 
-  #restore({ device, folder }: HintLocation, clock: Clock, log: Logger): number {
+  #restore({ device, folder, fileName }: HintLocation, clock: Clock, log: Logger): number {
     try {
-      const { hints, corruptBytes } = readHints(device, folder, clock);
+      const { hints, corruptBytes } = readHints(device, folder, clock, fileName);
       const nowMs = clock.monotonicMs();
       for (const [id, stored] of hints) this.hints.restore(id, stored, nowMs);
       if (hints.length > 0) log.info({ hints: hints.length }, 'loaded hints from the previous run');

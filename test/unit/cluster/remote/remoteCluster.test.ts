@@ -131,7 +131,12 @@ function setUp(
     credentials: NO_CREDENTIALS,
     makeLink: (deps) => links[links.push(new FakeLink(deps)) - 1] as FakeLink,
     progress: { maxVersionLeadMs: () => 500, requestTick: ignore, replicaState },
-    store: { clearVersions: NO_CLEARS, isRejectingWrites: false, hasEvicted: false },
+    store: {
+      clearVersions: NO_CLEARS,
+      isRejectingWrites: false,
+      hasEvicted: false,
+      highestVersion: 0n,
+    },
     clocks: { minFutureVersion: 2n ** 64n },
     maxValueBytes: 1024,
     sendLocal: ignore,
@@ -249,7 +254,7 @@ describe('during an outage', () => {
 
 describe('a remote cluster that has not been reached since the start', () => {
   it('lags from the first write until it has completed a resync', async () => {
-    const { cluster, linkTo, tick, write, resync } = setUp(null);
+    const { cluster, linkTo, tick, write, deliver, resync } = setUp(null);
     tick(1_000);
     write('unsent');
     tick(5_000);
@@ -259,6 +264,7 @@ describe('a remote cluster that has not been reached since the start', () => {
     linkTo(2).connect();
     tick(1_000);
     expect(cluster.report().lagMs).toBe(6_000);
+    expect(deliver(linkTo(2))).toEqual(['unsent']);
     linkTo(2).acknowledge(OP_RESYNC);
     await resync();
     expect(cluster.report().lagMs).toBe(7_000);

@@ -50,6 +50,7 @@ it('pauses for an hour between periodic resyncs that take more than an hour', as
     bandwidth: new TokenBucket(timers, { perSecond: 1e9, burstSeconds: 1 }),
     lastContact: { advance: ignore, isSeparated: () => false },
     connected: () => remote,
+    doubtAbout: () => undefined,
   });
   resync.setMembers(['x']);
   const topology = firstTopology([remote]);

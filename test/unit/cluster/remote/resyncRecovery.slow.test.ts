@@ -21,6 +21,7 @@ import {
   FLAG_VERSION,
   LEVEL_QUORUM,
   OP_CHECK_RESYNC,
+  OP_DELETE,
   OP_GET,
   OP_MERGE,
   OP_RESYNC,
@@ -139,10 +140,15 @@ function setUp() {
   remote.fill('key');
   const local = new PipelineHarness(1, 64 * MIB, MIB);
   const { timers, view, pipeline } = local;
-  const store = { clearVersions: NO_CLEARS, isRejectingWrites: false, hasEvicted: false };
+  const store = {
+    clearVersions: NO_CLEARS,
+    isRejectingWrites: false,
+    hasEvicted: false,
+    highestVersion: 0n,
+  };
   const warnings: object[] = [];
   view.identify('a');
-  view.setTopology(firstTopology([member('a')]));
+  view.setTopology(firstTopology([member('a'), member('b')]));
   const cluster = new RemoteCluster({
     name: 'west',
     localName: 'east',
@@ -333,5 +339,33 @@ describe.each(['first', 'periodic'])(
       await settle();
       expect(cluster.report().lagMs).toBe(0);
     });
+  },
+);
+
+it.each([true, false])(
+  'the member forgets only if a peer has died in the outage (%s)',
+  async (dies) => {
+    const { remote, local, cluster, timers, store, run, runUntil, settle } = setUp();
+    const write = (node: PipelineHarness, key: string): void =>
+      merge(node, key, firstVersionAt(timers.nowMs()), 'v');
+    for (const node of [local, remote.node])
+      for (const key of ['evicted', 'kept']) write(node, key);
+    await settle();
+    await run(5_000);
+    remote.cut();
+    await run(5_000);
+    write(remote.node, 'only there');
+    await run(5_000);
+    // Without peers a delete leaves only a watermark, as the eviction of a new value does.
+    write(local, 'only there');
+    for (const key of ['evicted', 'only there'])
+      local.pipeline.callLocal(requestFrame({ id: 0, opcode: OP_DELETE, key }), ignore);
+    store.hasEvicted = true;
+    if (dies) local.view.setDown(['b']);
+    await run(1_000);
+    remote.heal();
+    await runUntil(() => cluster.report().lagMs === 0);
+    const values = ['evicted', 'kept', 'only there'].map((key) => valueOn(remote.node, key));
+    expect(values).toEqual([dies ? undefined : 'v', 'v', 'v']);
   },
 );

@@ -7,6 +7,7 @@ import {
   type HardState,
 } from '../../../../src/cluster/metadata/hardState.js';
 import { stateFile } from '../../../../src/cluster/metadata/stateFile.js';
+import { type Gap, Gaps } from '../../../../src/cluster/remote/gaps.js';
 import { RemoteContacts } from '../../../../src/cluster/remote/remoteContacts.js';
 import { checkpointFile } from '../../../../src/cluster/repair/checkpointFile.js';
 import { clearBaselineFile } from '../../../../src/cluster/repair/clearBaselineFile.js';
@@ -241,6 +242,19 @@ function remoteContactFile(device: Device, folder: string) {
   return { load: () => contacts.contact, save: contacts.advance.bind(contacts) };
 }
 
+function remoteGapsFile(device: Device, folder: string) {
+  const log = { debug: ignore, info: ignore, warn: ignore, error: ignore };
+  const deps = { name: 'west', clock: CLOCK, log, location: { device, folder } };
+  const gaps = new Gaps({ ...deps, store: { highestVersion: 0n } }, 0);
+  const save = ({ sinceMs, cutMs }: Gap): void => {
+    gaps.open('a', sinceMs);
+    gaps.onDown('a', cutMs);
+    gaps.lose('a');
+    gaps.stop();
+  };
+  return { load: () => gaps.get('a'), save };
+}
+
 /** The record of a master whose partition 5 has a write that no entry has yet. */
 function positionsRecord(): LogRecord {
   const table = new PositionTable();
@@ -362,6 +376,12 @@ export const FILE_FORMATS: readonly Format[] = [
       'remote contact': storeSample('cluster.remote.west', remoteContactFile, {
         clusterId: CLUSTER,
         timeMs: START_MS,
+      }),
+      'remote gaps': storeSample('cluster.gaps.west', remoteGapsFile, {
+        sinceMs: START_MS - 9,
+        cutMs: START_MS - 7,
+        upMs: Number.MAX_SAFE_INTEGER,
+        lostUntilMs: CLOCK.nowMs(),
       }),
       'unclean shutdown': storeSample(
         'cluster.gap',
