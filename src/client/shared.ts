@@ -65,7 +65,22 @@ export class Shared {
     return this.#pubSub;
   }
 
+  /** Held writes are pending calls too, but they need further requests before they are sent. */
   close(drainMs: number): Promise<void> {
+    if (this.held.isEmpty) return this.#close(drainMs);
+    const { clock, timers } = this.context;
+    const endMs = clock.monotonicMs() + drainMs;
+    return new Promise((resolve) => {
+      const close = (): void => {
+        timer.cancel();
+        resolve(this.#close(Math.max(0, endMs - clock.monotonicMs())));
+      };
+      const timer = timers.after(drainMs, close);
+      void this.held.whenSent().then(close);
+    });
+  }
+
+  #close(drainMs: number): Promise<void> {
     for (const lock of this.lockDeps.held) void lock.release();
     const routers = [this.router.close(drainMs), this.control.close(drainMs)];
     const closing = Promise.all([...routers, this.changes.close()]).then(ignore);

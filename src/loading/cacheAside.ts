@@ -46,8 +46,8 @@ export interface TagStore {
   ): Promise<Meta<TaggedEntry> | undefined>;
   /** Whether none of the tags has been invalidated since the snapshot. */
   isCurrent(tags: TagSnapshot, options: CallOptions): Promise<boolean>;
-  snapshot(tags: readonly string[], options: CallOptions): Promise<TagSnapshot>;
-  /** Like a `snapshot` that was taken at the monotonic time `sinceMs`. */
+  snapshotBeforeLoad(tags: readonly string[], options: CallOptions): Promise<TagSnapshot>;
+  /** Like a snapshot that was taken at the monotonic time `sinceMs`. */
   snapshotAt(sinceMs: number, tags: readonly string[], options: CallOptions): Promise<TagSnapshot>;
 }
 
@@ -217,16 +217,17 @@ export class CacheAside {
     const { tags, call } = this.#policy;
     const store = this.#deps.tags;
     if (store === undefined || tags.length + this.#formerTags.size === 0) return NO_TAGS;
-    const former = [...this.#formerTags.keys()].filter((tag) => !tags.includes(tag));
-    const reads = Promise.all([store.snapshot(tags, call), store.snapshot(former, call)]);
-    const [named, others] = (await ignoreOutage(reads))?.response ?? [];
-    if (named === undefined || others === undefined) return undefined;
-    this.#keepWhileCurrent(held, named);
-    return new Map([...named, ...others]);
+    const all = [...new Set([...tags, ...this.#formerTags.keys()])];
+    const tokens = (await ignoreOutage(store.snapshotBeforeLoad(all, call)))?.response;
+    if (tokens === undefined) return undefined;
+    this.#keepWhileCurrent(held, tokens);
+    return tokens;
   }
 
-  #keepWhileCurrent(held: HeldLease | undefined, tags: TagSnapshot): void {
-    if (tags.size > 0) held?.keepWhile(() => this.#isCurrent(tags));
+  /** Only the call's own tags count, because the loader may drop a former one. */
+  #keepWhileCurrent(held: HeldLease | undefined, tokens: TagSnapshot): void {
+    const { tags } = this.#policy;
+    if (tags.length > 0) held?.keepWhile(() => this.#isCurrent(tokensOf(tags, tokens)));
   }
 
   async #loadMissing(): Promise<Outcome> {
@@ -288,17 +289,19 @@ export class CacheAside {
       const packed =
         typeof value === 'string' ? value : new PackedValue(value.value, value.encoding);
       const set = setRequest(this.#key, packed, options);
-      return run.tags?.length ? withTags(set, await this.#tokensOf(run.tags, run, known)) : set;
+      return run.tags?.length
+        ? withTags(set, await this.#snapshotOfRun(run.tags, run, known))
+        : set;
     } catch (error) {
       this.#report(error);
       return undefined;
     }
   }
 
-  async #tokensOf(tags: readonly string[], run: LoaderRun, known: TagSnapshot) {
-    const tokens = [...known].filter(([tag]) => tags.includes(tag));
+  async #snapshotOfRun(tags: readonly string[], run: LoaderRun, known: TagSnapshot) {
+    const tokens = tokensOf(tags, known);
     const late = tags.filter((tag) => !known.has(tag));
-    if (late.length === 0) return new Map(tokens);
+    if (late.length === 0) return tokens;
     const added = await this.#deps.tags?.snapshotAt(run.startMs, late, this.#policy.call);
     return new Map([...tokens, ...(added ?? [])]);
   }
@@ -422,6 +425,9 @@ export class CacheAside {
     );
   }
 }
+
+const tokensOf = (tags: readonly string[], tokens: TagSnapshot): TagSnapshot =>
+  new Map([...tokens].filter(([tag]) => tags.includes(tag)));
 
 /** Throws `InvalidArgumentError` for a value that the codec refuses. */
 function encode(value: unknown, codec: Codec): Encoded | undefined {

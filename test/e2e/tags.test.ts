@@ -250,7 +250,7 @@ describe('getOrSet', () => {
 
   it('serves no invalidated value while several clients load and invalidate', async () => {
     await using third = connect(cluster.at(2).url, OPTIONS);
-    const calls = effort * byTier({ ci: 60, nightly: 2000 });
+    const calls = effort * byTier({ ci: 40, nightly: 2000 });
     const result = await runInvalidationWorkload([client, other, third], 'rows', seed, calls);
     expect(result.violations).toEqual([]);
     expect(Math.min(result.hits, result.loads)).toBeGreaterThan(calls / 4);

@@ -111,8 +111,23 @@ function readToken(response: ResponseReader): string | undefined {
   return readExists(response) ? bodyText(response) : undefined;
 }
 
-/** `ageMs`: for this long the tag has not been invalidated. An earlier release does not tell. */
-function readAgedToken(response: ResponseReader): { token: string; ageMs: number } | undefined {
+interface AgedToken {
+  readonly token: string;
+  /** For this long the tag has not been invalidated. 0 from a node of an earlier release. */
+  readonly ageMs: number;
+}
+
+/**
+ * Joins the read of `tag` that is in progress, so that the loads of a batch ask once for a common
+ * tag. The token may then be older than its caller, which can only cause a miss.
+ */
+function joinRead<T>(reads: Map<string, Promise<T>>, tag: string, read: () => Promise<T>) {
+  const result = reads.get(tag) ?? read().finally(() => reads.delete(tag));
+  reads.set(tag, result);
+  return result;
+}
+
+function readAgedToken(response: ResponseReader): AgedToken | undefined {
   const token = readToken(response);
   return token === undefined ? undefined : { token, ageMs: Number(response.cursor() ?? 0) };
 }
@@ -144,6 +159,9 @@ export function hasTags<T extends object>(options: T | undefined): options is T 
 export class Tags implements TagStore {
   readonly #deps: TagsDeps;
   #expectsTags = false;
+  /** By tag, the reads in progress for `snapshotBeforeLoad` and for `snapshotAt`. */
+  readonly #tokenReads = new Map<string, Promise<string>>();
+  readonly #ageReads = new Map<string, Promise<AgedToken | undefined>>();
 
   constructor(deps: TagsDeps) {
     this.#deps = deps;
@@ -249,6 +267,14 @@ export class Tags implements TagStore {
     }
   }
 
+  async snapshotBeforeLoad(tags: readonly string[], options: CallOptions): Promise<TagSnapshot> {
+    const entries = tags.map(async (tag) => {
+      const read = async () => (await this.snapshot([tag], options)).get(tag) as string;
+      return [tag, await joinRead(this.#tokenReads, tag, read)] as const;
+    });
+    return new Map(await Promise.all(entries));
+  }
+
   /**
    * A tag that may have been invalidated since then gets a token that it does not have. The entry
    * is then a miss, and tells the next load which tokens to read beforehand.
@@ -264,7 +290,9 @@ export class Tags implements TagStore {
     const read = (tag: string) =>
       step(tokenRequest(tag, FLAG_WITH_AGE), readAgedToken).catch(rethrowTagError);
     const entries = tags.map(async (tag) => {
-      const found = (await read(tag)) ?? (await this.#create(tag, create).then(() => read(tag)));
+      const readOrCreate = async () =>
+        (await read(tag)) ?? this.#create(tag, create).then(() => read(tag));
+      const found = await joinRead(this.#ageReads, tag, readOrCreate);
       const elapsedMs = this.#deps.context.clock.monotonicMs() - sinceMs;
       const isIntact = found !== undefined && found.ageMs > elapsedMs + CLOCK_STEP_MS;
       return [tag, isIntact ? checkToken(found.token) : this.#newToken()] as const;

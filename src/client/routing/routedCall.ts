@@ -254,7 +254,9 @@ export class RoutedCall implements ParkedCall {
 
   /** Whether the request may be sent to a second node while it is in flight on the first. */
   mayHedge(stuck: boolean): boolean {
-    if (isRead(this.request.opcode)) return true;
+    // A read that is slow behind a write of its key would pass that on another node.
+    if (isRead(this.request.opcode))
+      return stuck || this.#router.order.pendingPeerOf(slotOfKey(this.#key)) === undefined;
     return stuck && this.call.policy.idempotent && this.#slot === undefined;
   }
 

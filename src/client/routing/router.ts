@@ -200,7 +200,7 @@ export class Router implements CallRouter, PeerOwner {
       slot = slotOfKey(key);
       // On another node, the read could pass a write of its key.
       const writer = this.order.pendingPeerOf(slot);
-      if (writer?.rank === RANK.ready && !tried.includes(writer)) return writer;
+      if (writer && writer.rank <= RANK.connecting && !tried.includes(writer)) return writer;
     }
     const route = key === undefined ? [] : this.#tableOf(database).routeOf(key, intent, slot);
     let best: Peer | undefined;

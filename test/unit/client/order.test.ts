@@ -2,8 +2,9 @@
 import { getEventListeners } from 'node:events';
 import { describe, expect, test } from 'vitest';
 import type { Client } from '../../../src/client/client.js';
+import { PING_ID } from '../../../src/client/keepalive.js';
 import { STATUS } from '../../../src/protocol/status.js';
-import { OP_CLEAR, OP_DELETE, OP_GET, OP_SET } from '../../../src/protocol/wire.js';
+import { OP_CLEAR, OP_DELETE, OP_GET, OP_PING, OP_SET } from '../../../src/protocol/wire.js';
 import { FakeCluster } from './support/fakeCluster.js';
 import { FakeEnvironment, track } from './support/fakeEnvironment.js';
 
@@ -35,10 +36,18 @@ test('under chain replication, a read goes to the node that has a write of its k
   const [key = ''] = nodes.keysOf('a', 1);
   track(client.touch(nodes.keysOf('b', 1)[0] ?? '', 'never'));
   nodes.handshake('b');
+  await env.tick();
+  nodes.socket('b').respondTo(nodes.received('b'));
   track(client.set(key, 'new'));
   track(client.get(key));
   await env.tick();
   expect(nodes.received('a').map(({ opcode }) => opcode)).toEqual([OP_SET, OP_GET]);
+  // The node is slow, but shows that it is alive, so the read is not hedged.
+  for (let step = 0; step < 10; step++) {
+    await env.advance(50);
+    nodes.socket('a').respond({ id: PING_ID, opcode: OP_PING, status: STATUS.OK });
+  }
+  expect(nodes.received('b').map(({ opcode }) => opcode)).not.toContain(OP_GET);
   nodes.socket('a').respondTo(nodes.received('a'));
   track(client.get(key));
   await env.tick();
@@ -66,6 +75,18 @@ describe.each<[string, (client: Client) => Promise<unknown>]>([
       [OP_DELETE, 'k'],
       [OP_CLEAR, ''],
     ]);
+  });
+
+  test('close waits for it', async () => {
+    const env = new FakeEnvironment();
+    const client = env.connectAndHandshake();
+    const [written, closed] = [track(write(client)), track(client.close())];
+    for (let step = 0; step < 2; step++) {
+      await env.tick().then(() => env.tick());
+      env.socket.respondTo(env.socket.requests().slice(-1), () => TOKEN);
+    }
+    await env.tick();
+    expect([written.state, closed.state]).toEqual(['fulfilled', 'fulfilled']);
   });
 
   test('a waiting call keeps its own deadline', async () => {
