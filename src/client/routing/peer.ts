@@ -1,7 +1,10 @@
 /** The client's view of one node: its identity, health and lazily opened connection. */
+import type { Key } from '../../protocol/apiTypes.js';
 import { DisconnectedError } from '../../protocol/errors.js';
 import type { HelloResponse } from '../../protocol/hello.js';
+import { mapKeyOf } from '../../protocol/mapKey.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
+import type { Call } from '../call.js';
 import { Dispatcher } from '../dispatcher.js';
 import type { Liveness } from '../liveness.js';
 import type { ExpectedIdentity } from '../nodeIdentity.js';
@@ -45,6 +48,18 @@ export const RANK = {
  */
 const DEAD_SILENCE_MS = 1500;
 
+function writesByKey(calls: Iterable<Call>): Map<string, Call[]> {
+  const writes = new Map<string, Call[]>();
+  for (const call of calls) {
+    if (call.done || call.readOnly) continue;
+    for (const name of call.keys()?.map(mapKeyOf) ?? []) {
+      if (!writes.has(name)) writes.set(name, []);
+      writes.get(name)?.push(call);
+    }
+  }
+  return writes;
+}
+
 /** One node of the cluster. Connects on first use. */
 export class Peer {
   /** The node's name, once known. */
@@ -57,6 +72,8 @@ export class Peer {
   readonly #liveness: Liveness;
   readonly #createDispatcher: () => Dispatcher;
   #dispatcher: Dispatcher | undefined;
+  /** The pending writes by `mapKeyOf`. Only a slow node needs them, so they are listed on demand. */
+  #writes: Map<string, Call[]> | undefined;
 
   constructor(owner: PeerOwner, urls: readonly string[], id?: string) {
     const { context, session } = owner;
@@ -124,6 +141,17 @@ export class Peer {
     return this.#dispatcher?.busy === true;
   }
 
+  /** The node is being given a write. */
+  onWrite(): void {
+    this.#writes = undefined;
+  }
+
+  /** Whether it has a write of `key` whose caller still waits for the response. */
+  hasPendingWriteOf(key: Key): boolean {
+    this.#writes ??= writesByKey(this.#dispatcher?.pendingCalls() ?? []);
+    return this.#writes.get(mapKeyOf(key))?.some(({ done }) => !done) === true;
+  }
+
   /** A `RANK` value. */
   get rank(): number {
     const dispatcher = this.#dispatcher;
@@ -146,6 +174,8 @@ export class Peer {
   poll(nowMs: number, hedgeMs: number, isDemoted: boolean): void {
     const dispatcher = this.#dispatcher;
     if (dispatcher === undefined) return;
+    // The list would keep settled calls alive.
+    this.#writes = undefined;
     const silentMs = dispatcher.silentMs(nowMs);
     if (isDemoted && silentMs >= DEAD_SILENCE_MS && this.up) {
       const message = `node ${this.id} does not respond, and the cluster has demoted it`;

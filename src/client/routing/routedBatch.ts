@@ -240,14 +240,11 @@ export class RoutedBatch {
     );
   }
 
-  /** A read also stays behind a waiting write of its key, but only until it would be hedged. */
-  #targetOf(index: number, tried: readonly Peer[], nowMs: number): Peer | typeof WAIT | undefined {
+  /** A read also stays behind a waiting write of its key. */
+  #targetOf(index: number, tried: readonly Peer[]): Peer | typeof WAIT | undefined {
     const { order } = this.#router;
     const slot = this.#slots?.[index];
-    if (order.followsWaitingWrite(this.keyAt(index), this.sequence)) {
-      const elapsedMs = nowMs - (this.call.deadlineMs - this.call.timeoutMs);
-      if (slot !== undefined || elapsedMs < this.hedgeMs) return WAIT;
-    }
+    if (order.followsWaitingWrite(this.keyAt(index), this.sequence)) return WAIT;
     const peer = this.#peerOf(index, tried);
     if (slot === undefined || peer === undefined) return peer;
     return order.isPendingElsewhere(slot, peer) ? WAIT : peer;
@@ -276,7 +273,7 @@ export class RoutedBatch {
   /** Dispatches requests to nodes that are not in `tried`. */
   dispatch(indexes: Iterable<number>, tried: readonly Peer[]): void {
     const nowMs = this.#router.nowMs();
-    for (const [peer, group] of scatter(indexes, (index) => this.#targetOf(index, tried, nowMs))) {
+    for (const [peer, group] of scatter(indexes, (index) => this.#targetOf(index, tried))) {
       if (this.call.done) return;
       if (peer === undefined) this.#park(group);
       else if (peer === WAIT) this.#router.defer(new ParkedRequests(this, group, tried));

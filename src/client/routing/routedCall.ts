@@ -181,19 +181,18 @@ export class RoutedCall implements ParkedCall {
   /** Tries the next eligible node, or parks the call if there is none. */
   dispatch(nowMs: number): void {
     const peer = this.#nextPeer();
-    if (this.#mustWait(peer, nowMs)) this.#router.defer(this);
+    if (this.#mustWait(peer)) this.#router.defer(this);
     else if (peer !== undefined) this.#attempt(peer, nowMs);
     else if (this.#attempts.length === 0) this.#parkOrFail();
   }
 
-  /** A read also stays behind a waiting write of its key, but only until it would be hedged. */
-  #mustWait(peer: Peer | undefined, nowMs: number): boolean {
+  /** A read also stays behind a waiting write of its key. */
+  #mustWait(peer: Peer | undefined): boolean {
     const { order } = this.#router;
     const follows = order.followsWaitingWrite(this.#key, this.sequence);
     if (this.#slot !== undefined)
       return follows || (peer !== undefined && order.isPendingElsewhere(this.#slot, peer));
-    if (!follows || !isRead(this.request.opcode) || this.#attempts.length > 0) return false;
-    return nowMs - (this.call.deadlineMs - this.call.timeoutMs) < this.hedgeMs;
+    return follows && isRead(this.request.opcode) && this.#attempts.length === 0;
   }
 
   /** The attempt was given up before it was sent, or is no longer in flight. */
@@ -254,14 +253,14 @@ export class RoutedCall implements ParkedCall {
 
   /** Whether the request may be sent to a second node while it is in flight on the first. */
   mayHedge(stuck: boolean): boolean {
-    // A read that is slow behind a write of its key would pass that on another node.
-    if (isRead(this.request.opcode))
-      return stuck || this.#router.order.pendingPeerOf(slotOfKey(this.#key)) === undefined;
+    if (isRead(this.request.opcode)) return true;
     return stuck && this.call.policy.idempotent && this.#slot === undefined;
   }
 
   /** The next node to try, if it is healthy. */
   healthyPeer(): Peer | undefined {
+    if (this.#router.order.followsWaitingWrite(this.#key, this.sequence) && this.call.readOnly)
+      return undefined;
     const peer = this.#nextPeer();
     return peer !== undefined && peer.rank <= RANK.connecting ? peer : undefined;
   }

@@ -200,7 +200,10 @@ export class Router implements CallRouter, PeerOwner {
       slot = slotOfKey(key);
       // On another node, the read could pass a write of its key.
       const writer = this.order.pendingPeerOf(slot);
-      if (writer && writer.rank <= RANK.connecting && !tried.includes(writer)) return writer;
+      const isTried = writer !== undefined && tried.includes(writer);
+      if (writer !== undefined && writer.rank <= RANK.connecting && !isTried) return writer;
+      // Other keys of the slot need not wait for a node that is slow or silent.
+      if (writer?.hasPendingWriteOf(key)) return isTried ? undefined : writer;
     }
     const route = key === undefined ? [] : this.#tableOf(database).routeOf(key, intent, slot);
     let best: Peer | undefined;

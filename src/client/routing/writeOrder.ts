@@ -64,6 +64,7 @@ export class WriteOrder {
     (this.#pending.counts[slot] as number)++;
     this.#pending.peers[slot] = peer;
     this.#pendingCount++;
+    peer.onWrite();
   }
 
   endPending(slot: number): void {

@@ -2,9 +2,8 @@
 import { getEventListeners } from 'node:events';
 import { describe, expect, test } from 'vitest';
 import type { Client } from '../../../src/client/client.js';
-import { PING_ID } from '../../../src/client/keepalive.js';
 import { STATUS } from '../../../src/protocol/status.js';
-import { OP_CLEAR, OP_DELETE, OP_GET, OP_PING, OP_SET } from '../../../src/protocol/wire.js';
+import { OP_CLEAR, OP_DELETE, OP_GET, OP_SET } from '../../../src/protocol/wire.js';
 import { FakeCluster } from './support/fakeCluster.js';
 import { FakeEnvironment, track } from './support/fakeEnvironment.js';
 
@@ -42,16 +41,37 @@ test('under chain replication, a read goes to the node that has a write of its k
   track(client.get(key));
   await env.tick();
   expect(nodes.received('a').map(({ opcode }) => opcode)).toEqual([OP_SET, OP_GET]);
-  // The node is slow, but shows that it is alive, so the read is not hedged.
-  for (let step = 0; step < 10; step++) {
-    await env.advance(50);
-    nodes.socket('a').respond({ id: PING_ID, opcode: OP_PING, status: STATUS.OK });
-  }
+  // Neither does the read leave a silent node, nor does a later one avoid it.
+  await env.advance(1000);
+  track(client.getMany([key]));
+  await env.advance(300);
   expect(nodes.received('b').map(({ opcode }) => opcode)).not.toContain(OP_GET);
   nodes.socket('a').respondTo(nodes.received('a'));
+  await env.tick();
   track(client.get(key));
   await env.tick();
   expect(nodes.received('b').at(-1)).toMatchObject({ opcode: OP_GET, key });
+});
+
+test('a read leaves a silent node if the write there is of another key, or has timed out', async () => {
+  const env = new FakeEnvironment();
+  const nodes = new FakeCluster(env, ['a', 'b'], 2);
+  const client = await nodes.connect();
+  await nodes.connectAndRead(client, nodes.keysOf('b', 1)[0] ?? '', 'b');
+  const [written, other] = ['1', '2'].map((it) => `{${nodes.keysOf('a', 1)[0]}}${it}`) as [
+    string,
+    string,
+  ];
+  track(client.set(written, 'new', { timeoutMs: 1000 }));
+  for (const key of [written, other]) track(client.get(key));
+  const moved = async (ms: number): Promise<string[]> => {
+    await env.advance(ms);
+    const requests = nodes.received('b').slice(2);
+    return requests.map(({ key }) => key);
+  };
+  expect(await moved(300)).toEqual([other]);
+  nodes.socket('b').respondTo(nodes.received('b').slice(2));
+  expect([await moved(600), await moved(200)]).toEqual([[other], [other, written]]);
 });
 
 describe.each<[string, (client: Client) => Promise<unknown>]>([
