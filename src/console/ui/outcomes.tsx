@@ -1,4 +1,4 @@
-/** Reports of what a job has done and left out. Unlike a toast, each stays until the user dismisses it. */
+/** Reports of what a job has done and left out. Unlike a toast, each stays until dismissed. */
 import { systemClock } from '../../base/clock.js';
 import { authorization } from '../api/http.js';
 import { formatTime } from '../format.js';
