@@ -4,6 +4,7 @@
  * miss, and repeats the invalidation until it succeeds.
  */
 import { backoffMs } from '../base/backoff.js';
+import { ignore } from '../base/ignore.js';
 import { systemTimers } from '../base/timers.js';
 import type { OrlopError } from '../protocol/errors.js';
 
@@ -16,8 +17,8 @@ const MIN_DELAY_MS = 50;
 const MAX_DELAY_MS = 500;
 const EVERYTHING = Symbol('everything');
 
-/** A call that fails with one of these codes would fail again. */
-const FINAL_CODES = ['CLOSED', 'FORBIDDEN', 'INVALID_ARGUMENT', 'TOO_LARGE', 'UNAUTHENTICATED'];
+/** A call that fails with one of these codes would fail again. A refused token can be renewed. */
+const FINAL_CODES = ['CLOSED', 'FORBIDDEN', 'INVALID_ARGUMENT', 'TOO_LARGE'];
 /** These codes say nothing about the call, only that the cache cannot take it now. */
 const OUTAGE_CODES = [
   'BUSY',
@@ -28,6 +29,7 @@ const OUTAGE_CODES = [
   'RATE_LIMITED',
   'SHUTTING_DOWN',
   'TIMEOUT',
+  'UNAUTHENTICATED',
   'UNAVAILABLE',
 ];
 
@@ -42,11 +44,14 @@ interface Item {
 
 export class Backlog {
   readonly #invalidateAll: Invalidation;
+  readonly #onBusy: (isBusy: boolean) => void;
   readonly #items = new Map<string | symbol, Item>();
   #isScheduled = false;
 
-  constructor(invalidateAll: Invalidation) {
+  /** `onBusy` is told whether any invalidation is waiting. */
+  constructor(invalidateAll: Invalidation, onBusy: (isBusy: boolean) => void = ignore) {
     this.#invalidateAll = invalidateAll;
+    this.#onBusy = onBusy;
   }
 
   /** Whether the cache may still have an old value for `name`. */
@@ -81,6 +86,7 @@ export class Backlog {
 
   #schedule(failures: number): void {
     this.#isScheduled = this.#items.size > 0;
+    this.#onBusy(this.#isScheduled);
     if (!this.#isScheduled) return;
     const repeat = async (): Promise<void> =>
       this.#schedule((await this.#drain()) ? 0 : failures + 1);

@@ -1,10 +1,12 @@
 /** A store for express-rate-limit, on the fixed windows of `client.rateLimit`. */
 import { systemClock } from '../base/clock.js';
+import { cached } from '../base/memoize.js';
 import type { Client } from '../client/client.js';
 import {
   type AdapterOptions,
   fromDigits,
   type KeyNamespace,
+  mapForEachClient,
   openNamespace,
 } from './keyNamespace.js';
 
@@ -27,20 +29,32 @@ interface LimiterOptions {
   readonly limit?: unknown;
 }
 
+/** The limiters of one client that have the default prefix, and the same window and limit. */
+interface Twins {
+  count: number;
+  hasServed: boolean;
+}
+
+const twinsOf = mapForEachClient<Twins>();
+
 /** Pass it to `rateLimit` as `store`. Each limiter needs its own. */
 export class RateLimitStore {
   /** Undefined if the application has chosen the prefix. */
   readonly #allLimiters: KeyNamespace | undefined;
+  readonly #twinsByName: Map<string, Twins>;
+  #twins: Twins | undefined;
   #keys: KeyNamespace;
   #windowMs = 0;
 
   /**
    * The default prefix is `limit:WINDOW:LIMIT:`, so that different limiters do not share a counter.
+   * Further limiters with the same two get `limit:WINDOW:LIMIT#2:` and so on.
    * Throws `InvalidArgumentError`.
    */
   constructor(client: Client, options?: AdapterOptions) {
     this.#keys = openNamespace(client, options, 'limit:');
     this.#allLimiters = options?.prefix === undefined ? this.#keys : undefined;
+    this.#twinsByName = twinsOf(client);
   }
 
   /** express-rate-limit reads it to detect requests that are counted twice. */
@@ -51,12 +65,19 @@ export class RateLimitStore {
   /** Called by express-rate-limit before any other method. */
   init({ windowMs, limit }: LimiterOptions): void {
     this.#windowMs = fromDigits(windowMs);
+    if (this.#allLimiters === undefined) return;
     const fixedLimit = typeof limit === 'function' ? undefined : fromDigits(limit);
-    const name = `${this.#windowMs}:${fixedLimit ?? 'variable'}:`;
-    this.#keys = this.#allLimiters?.within(name) ?? this.#keys;
+    const name = `${this.#windowMs}:${fixedLimit ?? 'variable'}`;
+    this.#twins = cached(this.#twinsByName, name, () => ({ count: 0, hasServed: false }));
+    // All instances create their limiters in the same order only at their start. A later one may be
+    // made for each request, and would never refuse any if it had counters of its own.
+    const number = this.#twins.hasServed ? 1 : ++this.#twins.count;
+    this.#keys = this.#allLimiters.within(number === 1 ? `${name}:` : `${name}#${number}:`);
   }
 
   async increment(key: string): Promise<Hits> {
+    if (this.#twins !== undefined) this.#twins.hasServed = true;
+    if (this.#keys.backlog.has(key)) await this.#keys.delete(key);
     // The middleware compares the count itself, because its limit can differ for each request.
     const options = { limit: 0, window: this.#windowMs };
     const { count, resetMs } = await this.#keys.client.rateLimit(this.#keys.key(key), options);
@@ -73,12 +94,13 @@ export class RateLimitStore {
   }
 
   async get(key: string): Promise<Hits | undefined> {
+    if (this.#keys.backlog.has(key)) return undefined;
     const counter = await this.#keys.client.getWithMeta(this.#keys.key(key));
     return counter && hitsOf(Number(counter.value), counter.ttlMs);
   }
 
   async resetKey(key: string): Promise<void> {
-    await this.#keys.client.del(this.#keys.key(key));
+    await this.#keys.delete(key);
   }
 
   resetAll(): Promise<void> {

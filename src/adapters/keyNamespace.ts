@@ -19,7 +19,21 @@ interface WriteOptions extends Pick<SetOptions, 'ifPresent' | 'ifVersion'> {
   readonly keepInOutage?: boolean;
 }
 
+/** The backlogs that are not empty, by prefix. */
+type Backlogs = Map<string, Backlog>;
+
 const PAGE_SIZE = 1000;
+const backlogsOf = mapForEachClient<Backlog>();
+
+/** Returns a function that gives each client a map, for the state that its adapters share. */
+export function mapForEachClient<V>(): (client: Client) => Map<string, V> {
+  const maps = new WeakMap<Client, Map<string, V>>();
+  return (client) => {
+    const map = maps.get(client) ?? new Map<string, V>();
+    maps.set(client, map);
+    return map;
+  };
+}
 
 /** A number from the environment is text, and an empty one is 0. Other values are unchanged. */
 export function fromDigits<T>(value: T): T | number {
@@ -32,11 +46,24 @@ export class KeyNamespace {
   /** Uses MessagePack, whatever the serializer of the application's client. */
   readonly client: Client;
   readonly prefix: string;
-  readonly backlog = new Backlog(() => this.#deleteAll());
+  readonly #backlogs: Backlogs;
+  readonly #ownBacklog: Backlog = new Backlog(
+    () => this.#deleteAll(),
+    (isBusy) =>
+      isBusy
+        ? this.#backlogs.set(this.prefix, this.#ownBacklog)
+        : this.#backlogs.delete(this.prefix),
+  );
 
-  constructor(client: Client, prefix: string) {
+  constructor(client: Client, prefix: string, backlogs: Backlogs) {
     this.client = client;
     this.prefix = prefix;
+    this.#backlogs = backlogs;
+  }
+
+  /** All adapters with one client and prefix share it, so that none serves what another removed. */
+  get backlog(): Backlog {
+    return this.#backlogs.get(this.prefix) ?? this.#ownBacklog;
   }
 
   key(name: string): string {
@@ -45,7 +72,7 @@ export class KeyNamespace {
 
   /** The part of this namespace whose names start with `prefix`. */
   within(prefix: string): KeyNamespace {
-    return new KeyNamespace(this.client, this.key(prefix));
+    return new KeyNamespace(this.client, this.key(prefix), this.#backlogs);
   }
 
   async get<T>(name: string): Promise<T | undefined> {
@@ -118,10 +145,10 @@ export class KeyNamespace {
     else await this.client.touch(this.key(name), ttlOf(ttlMs));
   }
 
-  /** The keys without the prefix, each once. Scans the whole cache. */
-  async names(): Promise<string[]> {
+  /** The names that begin with `start`, each once. Scans the whole cache. */
+  async names(start = ''): Promise<string[]> {
     const names = new Set<string>();
-    for await (const page of this.#pages()) {
+    for await (const page of this.#pages(start)) {
       for (const key of page) names.add(key.slice(this.prefix.length));
     }
     return [...names].filter((name) => !this.backlog.has(name));
@@ -153,9 +180,9 @@ export class KeyNamespace {
     for await (const page of this.#pages()) await this.client.delMany(page);
   }
 
-  async *#pages(): AsyncGenerator<string[], void> {
+  async *#pages(start = ''): AsyncGenerator<string[], void> {
     const page: string[] = [];
-    for await (const key of this.client.scan({ prefix: this.prefix, pageSize: PAGE_SIZE })) {
+    for await (const key of this.client.scan({ prefix: this.key(start), pageSize: PAGE_SIZE })) {
       if (page.push(key) === PAGE_SIZE) yield page.splice(0);
     }
     yield page;
@@ -184,5 +211,5 @@ export function openNamespace(
   if (typeof prefix !== 'string' || prefix === '') {
     throw new InvalidArgumentError('prefix must be a non-empty string');
   }
-  return new KeyNamespace(client.withSerializer('msgpack'), prefix);
+  return new KeyNamespace(client.withSerializer('msgpack'), prefix, backlogsOf(client));
 }

@@ -184,9 +184,9 @@ class OrlopCacheHandler implements CacheHandler {
     const route = { ...page, isBuilt: true };
     // A fallback of the Pages Router has no data, and only the build renders it.
     if (context.kind === 'PAGES' && context.isFallback) return route;
-    const freshness = isCacheUp
-      ? await build.freshnessOf(key, tagsOf(page.value)).catch(() => 'stale')
-      : 'stale';
+    const tags = tagsOf(page.value);
+    const inOutage = () => build.freshnessInOutage(key, tags);
+    const freshness = isCacheUp ? await build.freshnessOf(key, tags).catch(inOutage) : inOutage();
     if (freshness === 'expired') return undefined;
     return freshness === 'fresh' ? route : asStaleRoute(route);
   }

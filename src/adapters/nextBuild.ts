@@ -2,6 +2,7 @@
 import {
   type Freshness,
   freshnessOfBuilt,
+  isPath,
   PATH_TAG_PREFIX,
   type Revalidations,
 } from './nextRevalidations.js';
@@ -133,11 +134,28 @@ export class Build {
       this.#revalidations.read([this.#tagOf(key)]),
     ]);
     const isReplaced = [...ofPage.values()].some(({ isPlaceholder }) => !isPlaceholder);
-    const freshness = isReplaced
-      ? 'expired'
-      : freshnessOfBuilt(this.#pages?.builtMs ?? 0, new Map([...ofTags, ...ofPage]));
+    // A cache that was emptied has forgotten what this process still knows.
+    const freshness =
+      isReplaced || this.#isKnownExpired(tags)
+        ? 'expired'
+        : freshnessOfBuilt(this.#pages?.builtMs ?? 0, new Map([...ofTags, ...ofPage]));
     if (freshness === 'expired') this.retire(key);
     return freshness;
+  }
+
+  /**
+   * Like `freshnessOf`, if the cache is unreachable. Another process may have revalidated the page.
+   * One with a lifetime or a tag of the application is meant to be rendered again, so it is a miss.
+   * Any other may be impossible to render.
+   */
+  freshnessInOutage(key: string, tags: readonly string[]): Freshness {
+    const isRenderable = this.#pages?.lifetimes.get(pathOf(key))?.revalidate || !tags.every(isPath);
+    return isRenderable || this.#isKnownExpired(tags) ? 'expired' : 'stale';
+  }
+
+  #isKnownExpired(tags: readonly string[]): boolean {
+    const known = this.#revalidations.recall(tags);
+    return freshnessOfBuilt(this.#pages?.builtMs ?? 0, known) === 'expired';
   }
 
   /** Stops serving a page in this process, also in an outage. Returns whether it was served. */

@@ -53,6 +53,7 @@ const UNDELIVERED: Revalidation = {
 };
 /** A repeated write of a record causes at most a few more misses. */
 const RETRY = { retryWrites: true };
+const MAX_REMEMBERED = 10_000;
 const DAY_MS = 86_400_000;
 /** Every key but the log has a TTL, because a volatile quota evicts no others. */
 const MAX_TTL_MS = 365 * DAY_MS;
@@ -61,7 +62,7 @@ const MAX_TTL_MS = 365 * DAY_MS;
 export const ttlMsOf = (expire?: number): number =>
   Math.min(MAX_TTL_MS, Math.ceil((expire || Infinity) * 1000));
 
-const isPath = (tag: string): boolean => tag.startsWith(PATH_TAG_PREFIX);
+export const isPath = (tag: string): boolean => tag.startsWith(PATH_TAG_PREFIX);
 /** A path always expires at once. */
 const recordsOf = (tag: string): string[] =>
   isPath(tag) ? [`expired:${tag}`] : [`expired:${tag}`, `stale:${tag}`];
@@ -134,6 +135,8 @@ export function freshnessOfBuilt(builtMs: number, records: Records): Freshness {
 export class Revalidations {
   readonly #keys: KeyNamespace;
   readonly #log: RevalidationLog;
+  /** The latest revalidations that this process has made or read, by name, the oldest first. */
+  readonly #remembered = new Map<string, Revalidation>();
 
   constructor(keys: KeyNamespace) {
     this.#keys = keys;
@@ -153,7 +156,23 @@ export class Revalidations {
       });
       await Promise.all(creations);
     }
+    for (const [name, record] of records as Records) this.#remember(name, record);
     return records as Records;
+  }
+
+  /** The revalidations of `tags` that are known without the cache. There may be others. */
+  recall(tags: readonly string[]): Records {
+    const names = tags.flatMap(recordsOf).filter((name) => this.#remembered.has(name));
+    return new Map(names.map((name) => [name, this.#remembered.get(name) as Revalidation]));
+  }
+
+  #remember(name: string, record: Revalidation): void {
+    if (record.isPlaceholder || record === UNDELIVERED) return;
+    const remembered = this.#remembered;
+    if (record.atMs < (remembered.get(name)?.atMs ?? 0)) return;
+    remembered.set(name, record);
+    if (remembered.size > MAX_REMEMBERED)
+      remembered.delete(remembered.keys().next().value as string);
   }
 
   async #find(name: string): Promise<Revalidation | undefined> {
@@ -203,10 +222,11 @@ export class Revalidations {
   }
 
   async #write(expiries: readonly Expiry[], atMs: number): Promise<void> {
-    const writes = expiries.map(([name, expiresAtMs]): [string, Revalidation] => [
-      this.#keys.key(name),
-      { atMs, expiresAtMs, isPlaceholder: false, nonce: newNonce() },
-    ]);
+    const writes = expiries.map(([name, expiresAtMs]): [string, Revalidation] => {
+      const record = { atMs, expiresAtMs, isPlaceholder: false, nonce: newNonce() };
+      this.#remember(name, record);
+      return [this.#keys.key(name), record];
+    });
     await this.#keys.client.setMany(writes, { ...RETRY, ttl: MAX_TTL_MS });
   }
 }

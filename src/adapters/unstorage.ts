@@ -57,8 +57,15 @@ function millisecondsOf(seconds: number | undefined): number | undefined {
 function createDriver(keys: () => KeyNamespace, defaultTtl: number | undefined): OrlopDriver {
   const defaultMs = millisecondsOf(defaultTtl);
   const get = async <T>(key: string): Promise<T | null> => (await keys().get<T>(key)) ?? null;
-  const set = async (key: string, value: unknown, { ttl }: WriteOptions = {}): Promise<void> =>
-    void (await keys().set(key, value, ttl === undefined ? defaultMs : millisecondsOf(ttl)));
+  const set = async (key: string, value: unknown, { ttl }: WriteOptions = {}): Promise<void> => {
+    let ttlMs = defaultMs;
+    try {
+      if (ttl !== undefined) ttlMs = millisecondsOf(ttl);
+    } catch (error) {
+      return keys().abandon(key, error);
+    }
+    await keys().set(key, value, ttlMs);
+  };
   return {
     name: 'orlop',
     flags: { ttl: true },
@@ -73,7 +80,7 @@ function createDriver(keys: () => KeyNamespace, defaultTtl: number | undefined):
       if (ttlMs === undefined) return null;
       return Number.isFinite(ttlMs) ? { ttl: ttlMs / 1000 } : {};
     },
-    getKeys: async (base = '') => (await keys().within(base).names()).map((name) => base + name),
+    getKeys: async (base = '') => keys().names(base),
     clear: async (base = '') => keys().within(base).clear(),
   };
 }

@@ -8,7 +8,7 @@ export function describeBacklog(): void {
     const backlog = new Backlog(async () => expect.unreachable());
     let error = OUTAGE;
     backlog.add('stuck', () => Promise.reject(error), OUTAGE);
-    backlog.add('other', async () => {}, OUTAGE);
+    backlog.add('other', async () => {}, { code: 'UNAUTHENTICATED' });
     backlog.add('forbidden', async () => {}, { code: 'FORBIDDEN' });
     const names = () => ['stuck', 'other', 'forbidden'].filter((name) => backlog.has(name));
     expect(names()).toEqual(['stuck', 'other']);

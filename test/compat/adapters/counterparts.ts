@@ -104,6 +104,7 @@ interface Values {
   get(): Promise<unknown>;
   set(value: string): Promise<unknown>;
   remove(): Promise<unknown>;
+  clear(): Promise<unknown>;
 }
 
 /** `ttl` is in the unit of the framework. */
@@ -114,6 +115,7 @@ const FRAMEWORKS = {
       get: () => cache.get('key'),
       set: (value) => cache.set('key', value),
       remove: () => cache.del('key'),
+      clear: () => cache.clear(),
     };
   },
   'unstorage 1.17.6 (its Redis driver)'(stores: Stores, ttl?: number): Values {
@@ -122,6 +124,7 @@ const FRAMEWORKS = {
       get: async () => (await storage.getItem('key')) ?? undefined,
       set: (value) => storage.setItem('key', value),
       remove: () => storage.removeItem('key'),
+      clear: () => storage.clear(),
     };
   },
 };
@@ -133,6 +136,7 @@ function promisesOf(store: session.Store) {
     get: promisify((...args: Parameters<Methods['get']>) => void store.get(...args)),
     set: promisify((...args: Parameters<Methods['set']>) => void store.set(...args)),
     destroy: promisify((...args: Parameters<Methods['destroy']>) => void store.destroy(...args)),
+    clear: promisify((done: (error: unknown) => void) => void store.clear?.(done)),
   };
 }
 
@@ -143,6 +147,7 @@ function sessionValues(stores: Stores): Values {
     get: async () => ((await store.get('key')) as { text?: string })?.text,
     set: (value) => store.set('key', data(value)),
     remove: () => store.destroy('key'),
+    clear: () => store.clear(),
   };
 }
 
@@ -233,6 +238,19 @@ function itRemovesAfterAnOutage(servers: Servers, open: Open): void {
   it('does not serve a value that was removed during an outage', async () => {
     const outcomes = await changeInOutage(servers, open, (values) => values.remove());
     expect(outcomes).toEqual({ orlop: undefined, redis: undefined });
+  });
+
+  it.each(['remove', 'clear'] as const)('shares a failed %s with other stores', async (change) => {
+    const { client, fail } = await servers.connectUnreliably();
+    const [one, other] = [open(orlopStores(client)), open(orlopStores(client))];
+    await one.set('old');
+    // Only a store that knows of the change can answer without the cache.
+    let seen: unknown = 'an error';
+    await fail(async () => {
+      await one[change]().catch(ignore);
+      seen = await other.get();
+    });
+    expect([seen, await other.get()]).toEqual([undefined, undefined]);
   });
 }
 
@@ -337,10 +355,33 @@ function describeLimiters(servers: Servers): void {
   it.each([
     ['window', { windowMs: 1000, limit: 2 }, 900_000],
     ['limit', { windowMs: 900_000, limit: 100 }, 900_000],
+    ['order of creation', { windowMs: 900_000, limit: 2 }, 900_000],
     ['window, which is text,', { windowMs: 1000, limit: 2 }, '900000' as never],
   ])('two default stores whose limiters differ in their %s count apart', async (_, pages, ms) => {
     const outcomes = await servers.compare((stores) => admit(stores, pages, ms));
     expect(outcomes).toEqual({ orlop: 2, redis: 5 });
+  });
+
+  function openLimits(client: Client): RateLimitStore {
+    const store = new RateLimitStore(client);
+    store.init({ windowMs: 900_000, limit: 2 });
+    return store;
+  }
+
+  it('counts on with a limiter that is created for each request', async () => {
+    await servers.clear();
+    const client = await servers.connect();
+    await openLimits(client).increment('key');
+    expect(await openLimits(client).increment('key')).toMatchObject({ totalHits: 2 });
+  });
+
+  it('does not count on from a counter that was reset during an outage', async () => {
+    const { client, fail } = await servers.connectUnreliably();
+    const store = openLimits(client);
+    await store.increment('key');
+    await fail(() => store.resetKey('key'));
+    expect(await store.get('key')).toBeUndefined();
+    expect(await store.increment('key')).toMatchObject({ totalHits: 1 });
   });
 }
 

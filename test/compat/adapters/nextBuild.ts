@@ -5,7 +5,7 @@
 import { mkdirSync, utimesSync, writeFileSync } from 'node:fs';
 import * as fs from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { expect, it } from 'vitest';
+import { expect, it, onTestFinished } from 'vitest';
 import { createCacheHandler } from '../../../src/adapters/next.js';
 import { type Client, connect } from '../../../src/client/index.js';
 import { tempDir } from '../../support/tempDir.js';
@@ -15,21 +15,22 @@ const KEY = '/route-cache/APP_PAGE/hash/$/index';
 const LOG = 'next:revalidations';
 const READER = 'node_modules/next/dist/server/lib/incremental-cache/file-system-cache.js';
 const HOUR_MS = 3_600_000;
-const pageOf = (html: string) => ({
+const PATH_TAG = '_N_T_/';
+const pageOf = (html: string, tag = PATH_TAG) => ({
   kind: 'APP_PAGE',
   html,
-  headers: { 'x-next-cache-tags': 'a' },
+  headers: { 'x-next-cache-tags': tag },
 });
 
 /** Writes a build whose files are dated `inHours` from now, and returns its `serverDistDir`. */
-function writeBuild(inHours: number): string {
+function writeBuild(inHours: number, tag = PATH_TAG, route = {}): string {
   const root = tempDir();
-  const entry = JSON.stringify({ value: pageOf('built'), lastModified: Date.now() });
+  const entry = JSON.stringify({ value: pageOf('built', tag), lastModified: Date.now() });
   const files = {
     '.next/BUILD_ID': 'id',
     '.next/server/app-paths-manifest.json': '{}',
     '.next/required-server-files.json': '{ "config": {} }',
-    '.next/prerender-manifest.json': '{ "routes": { "/": {} } }',
+    '.next/prerender-manifest.json': JSON.stringify({ routes: { '/': route } }),
     [READER]: `exports.default = class { get = async () => (${entry}) };`,
   };
   const time = new Date(Date.now() + inHours * HOUR_MS);
@@ -73,7 +74,7 @@ export function describeNextBuild(deployment: Deployment): void {
   ])('dated %i hours after a revalidation, is: %s', async (hours, expected) => {
     await startLog();
     const { request, visit } = processOf(deployment.everywhere, writeBuild(hours));
-    await request().revalidateTag('a');
+    await request().revalidateTag(PATH_TAG);
     expect(await visit()).toBe(expected);
   });
 
@@ -87,6 +88,26 @@ export function describeNextBuild(deployment: Deployment): void {
     expect(await reader.visit()).toBe('miss');
     await deployment.everywhere.delMany((await keysOf(deployment.first)).filter((k) => k !== LOG));
     expect(await processOf(deployment.first, build).visit()).toBe('miss');
+  });
+
+  it.each([
+    ['a tag of the application', 'a', {}],
+    ['a lifetime', PATH_TAG, { initialRevalidateSeconds: 3600 }],
+  ])('with %s is a miss in an outage', async (_, tag, route) => {
+    const build = writeBuild(-1, tag, route);
+    expect(await processOf(await closedClient(deployment), build).visit()).toBe('miss');
+  });
+
+  it.each([
+    ['is unreachable', (client: Client) => client.close()],
+    ['was emptied', () => deployment.everywhere.clear()],
+  ])('is a miss for the process that has revalidated it, if the cache %s', async (_, fail) => {
+    const client = connect(deployment.urls, { level: 'all', timeoutMs: 30_000 });
+    onTestFinished(() => client.close());
+    const { request, visit } = processOf(client, writeBuild(-1));
+    await request().revalidateTag(PATH_TAG);
+    await fail(client);
+    expect(await visit()).toBe('miss');
   });
 
   it('stays available after Next.js has failed to render it, and has stored it again', async () => {

@@ -33,7 +33,7 @@ export function describeUnstorage(deployment: Deployment): void {
     expect([await hours('default'), await hours('own')]).toEqual([1, 2]);
     expect(await deployment.first.ttl('unstorage:permanent')).toBe(Infinity);
     await expect(storage.setItem('own', 2, { ttl: -1 })).rejects.toThrow(/number of seconds/);
-    expect(await storage.getItem('own')).toBe(1);
+    expect(await storage.getItem('own')).toBeNull();
   });
 
   it('lists and clears only the keys of its mount', async () => {
