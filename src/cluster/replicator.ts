@@ -13,6 +13,7 @@
 
 import { alignedDelayMs } from '../base/alignedTimers.js';
 import { coalesce } from '../base/coalesce.js';
+import { databaseOf, isInMask } from '../base/databases.js';
 import { invariant } from '../base/invariant.js';
 import { sleep, type Timer } from '../base/timers.js';
 import type { Config } from '../config/config.js';
@@ -21,6 +22,8 @@ import { encryptedDevice, systemDevice } from '../persistence/disk/device.js';
 import { DataKeys } from '../persistence/disk/encryption.js';
 import { failFastDevice, writeBehindDevice } from '../persistence/disk/writeBehind.js';
 import type { Pipeline } from '../pipeline/pipeline.js';
+import { firstRequest } from '../protocol/requestReader.js';
+import { OP_CLEAR } from '../protocol/wire.js';
 import { cacheRecordsOf, type FeedReader } from '../store/feedReader.js';
 import type { StoreLane } from '../store/lane.js';
 import type { Store } from '../store/store.js';
@@ -161,6 +164,7 @@ export class Replicator {
   /** Undefined until the cluster has a durable database. */
   durable: DurableReplication | undefined;
   #topologyWithoutDurable: Topology | undefined;
+  #durableDatabases = 0;
   #services: ClusterServices | undefined;
   #stopped = false;
 
@@ -335,9 +339,28 @@ export class Replicator {
     for (const member of members.values()) if (!this.#peers.has(member.id)) this.#open(member);
     if (view.topology) this.#clusterClock.setDatabases(members.size > 0 ? view.durable : 0);
     this.#fanOut.invalidateRoutes();
+    this.#discardDurableHints();
     this.#updateDurable();
     this.repairs.setPeers(new Set(members.keys()));
     this.#endSleep();
+  }
+
+  /**
+   * Discards the undelivered writes of databases that have just become durable. Their first master
+   * merges them from this node's copy. As hints they would wait for that master, which in turn
+   * waits for this node's hints.
+   */
+  #discardDurableHints(): void {
+    const { durable } = this.#deps.view;
+    const added = durable & ~this.#durableDatabases;
+    this.#durableDatabases = durable;
+    if (added === 0) return;
+    for (const { sender } of this.#peers.values()) if (!sender.idle) sender.dropAll();
+    for (const [id, hint] of [...this.#hints.all()]) {
+      const { opcode, keyAt, valueAt } = firstRequest(hint.record);
+      const isAdded = isInMask(added, databaseOf(hint.record, keyAt, valueAt));
+      if (isAdded && opcode !== OP_CLEAR) this.#hints.markDelivered(id, [hint]);
+    }
   }
 
   /** Feeds stay off until the node first has a peer or a remote cluster. */
