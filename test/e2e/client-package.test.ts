@@ -137,6 +137,9 @@ describe('the installed client', () => {
       const cache = connect('${server.url}', { timeoutMs: 60000, connectTimeoutMs: 60000 });
       await cache.set('list', [1, 2]);
       console.log(JSON.stringify([await cache.get('list'), opened]));
+      const job = cache.lists.shift('jobs', { wait: Infinity });
+      await cache.multi(({ lists }) => [lists.push('jobs', { to: 'é' }, { ttl: '1h' })]);
+      if ((await job).to !== 'é') throw new Error('the element has changed');
       await cache.close();`;
     const output = await run([NODE, '--conditions=browser', write('browser.mjs', program)]);
     expect(JSON.parse(output)).toEqual([[1, 2], 1]);

@@ -1,6 +1,6 @@
 /** The tarball of `npm pack`, installed into an empty project. Needs the npm registry. */
 import { execFile } from 'node:child_process';
-import { existsSync, readdirSync, readFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { isBuiltin } from 'node:module';
 import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
@@ -83,6 +83,55 @@ describe('an install', () => {
     // not select packages by C library.
     const variant = /musl|^@msgpackr-extract\/.*\.abi\d+\./;
     expect((await unloadableAddons(modules)).filter((path) => !variant.test(path))).toEqual([]);
+  });
+
+  it('works in Jest through require, with fake timers that were there first', async () => {
+    const program = `
+      const { OrlopError } = require('orlop/client');
+      const { createCache } = require('orlop/embedded');
+      const { startTestNode } = require('orlop/testing');
+      const cart = { items: [{ id: 7 }], bytes: Buffer.of(255), at: new Date(0) };
+
+      test('a test node', async () => {
+        const node = await startTestNode();
+        const cache = node.connect();
+        await cache.set('cart', cart, { ttl: '1m' });
+        await cache.lists.push('carts', cart);
+        await cache.lock('report');
+        expect([await cache.get('cart'), await cache.lists.pop('carts')]).toEqual([cart, cart]);
+        jest.advanceTimersByTime(60000);
+        expect(await cache.getOrSet('cart', async () => 'new')).toBe('new');
+        await node.reset();
+        await cache.lock('report', { wait: 0 });
+        await expect(cache.get('')).rejects.toBeInstanceOf(OrlopError);
+        await node.close();
+      }, 120000);
+
+      test('the in-process cache', async () => {
+        const cache = createCache({ memory: '16mb', maxValue: '1mb', ttl: '1m' });
+        expect(await cache.getOrSet('cart', async () => cart)).toEqual(cart);
+        expect(cache.getMany(['cart'])).toEqual([cart]);
+        jest.advanceTimersByTime(60000);
+        expect(cache.get('cart')).toBeUndefined();
+        cache.close();
+      });`;
+    // Apart from the project, whose size and files other tests check.
+    const tools = tempDir();
+    await run('npm', [
+      'install',
+      '--no-audit',
+      '--no-fund',
+      '--prefer-offline',
+      '--prefix',
+      tools,
+      'jest@30.5.2',
+    ]);
+    writeFileSync(join(project, 'jest.test.js'), program);
+    const config = JSON.stringify({ transform: {}, fakeTimers: { enableGlobally: true } });
+    const jest = join(tools, 'node_modules', 'jest', 'bin', 'jest.js');
+    const options = { cwd: project, env: plainEnvironment() };
+    const { stdout } = await run(process.execPath, [jest, '--json', '--config', config], options);
+    expect(JSON.parse(stdout)).toMatchObject({ numPassedTests: 2, numFailedTests: 0 });
   });
 
   it('serves on all ports with threads and a data log, runs Lua, and imports', async () => {

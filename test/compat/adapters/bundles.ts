@@ -41,7 +41,11 @@ export function describeBundles(deployment: Deployment, folder: string): void {
       console.log(loaded.filter((entry) => Object.keys(entry).length > 0).length);
       try { new KeyvOrlop(); } catch (error) { console.log(error instanceof OrlopError); }
       const cache = connect('${deployment.urls[0]}', { level: 'quorum', timeoutMs: 30000 });
-      cache.set('user', { name: 'Ada' }).finally(() => cache.close());`;
+      const users = cache.namespace('users', { ttl: '1h' });
+      users.lists.shift(7, { wait: Infinity })
+        .then((user) => cache.set('user', user))
+        .finally(() => cache.close());
+      users.multi(({ lists }) => [lists.push(7, { name: 'Ada' })]);`;
     expect(await runBundled(program, folder, format)).toBe(`${entries.length}\ntrue\n`);
     expect(await deployment.first.get('user')).toEqual({ name: 'Ada' });
   });
