@@ -136,7 +136,9 @@ async function addNode(servers: Server[]): Promise<void> {
 /** Reads evenly spaced keys through a node, which serves those that it owns from its own store. */
 async function verifyValues({ port }: Server, keys: number): Promise<void> {
   for (let key = 0; key < keys; key += Math.ceil(keys / SAMPLED_KEYS)) {
-    const response = await fetch(`http://127.0.0.1:${port}/v1/keys/${keyText(key)}`);
+    const response = await fetch(`http://127.0.0.1:${port}/v1/keys/${keyText(key)}`, {
+      headers: { 'orlop-routing': 'nearest' },
+    });
     const { byteLength } = await response.arrayBuffer();
     if (!response.ok || byteLength !== VALUE_BYTES)
       throw new Error(`the new node lacks ${keyText(key)}: status ${response.status}`);

@@ -5,7 +5,13 @@ import { databasesIn } from '../base/databases.js';
 import { DAY_MS, HOUR_MS } from '../base/durations.js';
 import { parseHostPort } from '../base/hosts.js';
 import { formatSize } from '../base/sizes.js';
-import { FAILURE_TIMEOUT_MS, LOST_MAJORITY_POLICIES, PARTITIONERS, STRATEGIES } from './config.js';
+import {
+  FAILURE_TIMEOUT_MS,
+  LOST_MAJORITY_POLICIES,
+  PARTITIONERS,
+  ROUTING_POLICIES,
+  STRATEGIES,
+} from './config.js';
 import {
   checkedText,
   choiceField,
@@ -99,6 +105,10 @@ export const clusterSettings = {
     defaultValue: 'one',
     help: `consistency level of requests that name none: ${CONSISTENCY_LEVELS.join(', ')}`,
     isDynamic: true,
+  }),
+  routing: setting(choiceField(ROUTING_POLICIES), 'owner', {
+    defaultValue: 'master',
+    help: "the owner that runs a request: the key's master, or the nearest, which may be stale",
   }),
   partitioner: setting(choiceField(PARTITIONERS), 'name', {
     defaultValue: 'hash',

@@ -41,6 +41,8 @@ export const FAILURE_TIMEOUT_MS = 2_000;
 export const LOST_MAJORITY_POLICIES = ['refuse', 'continue'] as const;
 
 /** Which copy the reads of plain Redis clients use. */
+export const ROUTING_POLICIES = ['master', 'nearest'] as const;
+
 export const READ_POLICIES = ['master', 'local'] as const;
 
 export const RPC_PROTOCOLS = ['grpc', 'thrift', 'resp'] as const;
@@ -173,6 +175,8 @@ export interface ClusterConfig {
   readonly initialVersion: number;
   /** The level of the requests that arrive at this node and name none. */
   readonly consistency: ConsistencyLevel;
+  /** The owner that runs the reads and plain writes which arrive at this node. */
+  readonly routing: (typeof ROUTING_POLICIES)[number];
   /** How long a node may be silent without being declared dead. */
   readonly failureTimeoutMs: number;
   readonly onLostMajority: (typeof LOST_MAJORITY_POLICIES)[number];

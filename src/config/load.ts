@@ -193,6 +193,7 @@ function toClusterConfig(values: Values): ClusterConfig {
     strongShards: values['strong-shards'],
     initialVersion: values['initial-cluster-version'],
     consistency: values.consistency,
+    routing: values.routing,
     failureTimeoutMs: values['failure-timeout'],
     onLostMajority: values['on-lost-majority'],
     replaceAfterMs: values['replace-after'],

@@ -45,6 +45,8 @@ export interface Limits {
   readonly respCrossSlot?: Config['respCrossSlot'];
   /** Without it, `master`. */
   readonly respReads?: Config['respReads'];
+  /** Without it, `master`. */
+  readonly routing?: Config['cluster']['routing'];
   /** For reports. Empty or absent if the node has none. */
   readonly zone?: string;
   /** The level of the requests that name none. Without it, `one`. */
@@ -135,6 +137,7 @@ export function limitsOf(config: Config, threads: number, openFiles: number): Li
     corsOrigins: config.corsOrigins,
     respCrossSlot: config.respCrossSlot,
     respReads: config.respReads,
+    routing: config.cluster.routing,
     zone: config.cluster.zone,
     consistency: config.cluster.consistency,
     unsharded: config.cluster.unsharded,
@@ -142,4 +145,9 @@ export function limitsOf(config: Config, threads: number, openFiles: number): Li
     budget: threadBudget(config, threads),
     tableBytes: tableBytes(config.budget, threads),
   };
+}
+
+/** Whether clients' requests for keys run on their masters, instead of on the nearest owner. */
+export function routesToMaster({ routing }: Pick<Limits, 'routing'>): boolean {
+  return routing !== 'nearest';
 }

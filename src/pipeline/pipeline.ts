@@ -378,6 +378,7 @@ export class Pipeline {
     callback: (response: ResponseReader) => void,
     tokenState?: TokenState,
     client?: RecordedClient,
+    routesToMaster = false,
   ): () => void {
     const respond = (responses: Uint8Array): void => {
       const response = new ResponseReader();
@@ -388,6 +389,7 @@ export class Pipeline {
     };
     const session = new FrameCall(principal, respond, client);
     session.tokenState = tokenState;
+    session.routesToMaster = routesToMaster;
     this.open(session);
     this.submit(session, request);
     return () => this.close(session);

@@ -81,6 +81,13 @@ export abstract class Session {
   tokenState: TokenState | undefined;
   /** All its requests for keys run where CALLs do, so that a GET sees every earlier INCR. */
   routesToMaster = false;
+  /** Its client follows the topology, and so is taken to send each request to the right owner. */
+  watchesTopology = false;
+  /**
+   * Replaces `routesToMaster` for such a client. Its reads stay on the owner that it has chosen
+   * while the roles are steady, and only its writes are checked (`fastPath.ts`).
+   */
+  choosesOwners = false;
   /** Its READ_CALLs may use another copy all the same (`cluster/coordinator/localReads.ts`). */
   mayReadLocally = false;
   /** It has written to a durable database, so its acknowledgements wait for the data log. */

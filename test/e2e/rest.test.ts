@@ -24,6 +24,7 @@ import { TAGS } from '../../src/server/http/openApi/endpoints.js';
 import { openLoadingServer } from '../../src/server/listeners/loadingServer.js';
 import { waitFor } from '../support/waitFor.js';
 import { ApiChecker } from './support/apiChecker.js';
+import { NEAREST } from './support/httpRequest.js';
 import { LISTENER_NAMES } from './support/listeners.js';
 import { RawSocket } from './support/rawSocket.js';
 import { keyOf, request, SecretFolder, usersFile } from './support/security.js';
@@ -427,7 +428,7 @@ it('a PUT can keep the TTL, and a clear reaches all nodes', async () => {
   expect((await api('GET /v1/meta/each')).body.ttl_ms).toBeGreaterThan(0);
   expect((await api('POST /v1/clear', {})).status).toBe(204);
   const statusOn = async (to: TestServer) =>
-    (await api('GET /v1/keys/each', undefined, { to })).status;
+    (await api('GET /v1/keys/each', undefined, { to, headers: NEAREST })).status;
   expect(await statusOn(a)).toBe(404);
   await expect.poll(() => statusOn(b)).toBe(404);
 });

@@ -211,19 +211,13 @@ export class Router implements CallRouter, PeerOwner {
     for (const { id } of route) {
       const peer = this.#peers.get(id);
       const rank = peer === undefined || tried.includes(peer) ? RANK.down : peer.rank;
-      if (rank === RANK.ready) return peer;
-      if (rank === RANK.connecting) {
-        // A write waits until the attempt is overdue, so that a key's writes go to one owner. A
-        // read waits only if it could overtake a queued write.
-        if (intent === 'write' || intent === 'strong' || peer?.busy) return peer;
-        peer?.connect();
-      }
+      // A call waits until the attempt to connect is overdue, so that a key's calls go to one owner.
+      if (rank === RANK.ready || rank === RANK.connecting) return peer;
       if (rank < bestRank) [best, bestRank] = [peer, rank];
     }
     // A node forwards requests for keys that it does not own.
     const forwarder = this.#anyPeer(RANK.ready, tried);
-    if (forwarder !== undefined || bestRank === RANK.connecting) return forwarder ?? best;
-    return this.#anyPeer(RANK.connecting, tried) ?? best;
+    return forwarder ?? this.#anyPeer(RANK.connecting, tried) ?? best;
   }
 
   #tableOf(database = this.context.database): RoutingTable {

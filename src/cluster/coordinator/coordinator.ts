@@ -1,8 +1,7 @@
 /**
  * The pipeline stage that routes requests and applies their consistency level, like the coordinator
- * in Dynamo and Cassandra. A request for a key that this node does not own is forwarded to an
- * owner, and a read-modify-write goes to the key's master. Above level `one`, a request
- * involves several owners.
+ * in Dynamo and Cassandra. A request for a key is forwarded to the key's master, or where a
+ * session allows that, to any owner. Above level `one`, a request involves several owners.
  *
  *   frame ─▶ give requests without a level the default (`defaultLevel.ts`)
  *            its token is ahead of this node? ─▶ hold (`readYourWrites.ts`)
@@ -28,6 +27,7 @@ import type { Session } from '../../pipeline/session.js';
 import { DIRECT, type Stage } from '../../pipeline/stage.js';
 import {
   isCallPart,
+  isRead,
   isRouted,
   isRoutedWrite,
   requiredPermissions,
@@ -49,6 +49,7 @@ import {
   OP_MERGE,
   OP_READ_CALL,
   OP_SCAN,
+  OP_WATCH_TOPOLOGY,
   REQUEST_OPCODE_AT,
 } from '../../protocol/wire.js';
 import type { Store } from '../../store/store.js';
@@ -62,7 +63,7 @@ import type { DurableAcks } from './durableAcks.js';
 import { hasCommonRoutes, hasDurableKey } from './durableRouting.js';
 import { hasEvictedRead, isEvictedRead } from './evictedRead.js';
 import { FailoverRouting } from './failoverRouting.js';
-import { detectTimeJumps, isLocalFrame, ownsAllKeys } from './fastPath.js';
+import { detectTimeJumps, hasSteadyRoles, isLocalFrame, ownsAllKeys } from './fastPath.js';
 import { allowUnfenced, checkFence, isFenced } from './fenceCheck.js';
 import { FrameCopier, KeyRequest } from './keyRequest.js';
 import { LocalReads } from './localReads.js';
@@ -224,11 +225,24 @@ export class Coordinator implements Stage {
       return this.#awaitConfirmation(session, this.#withLevels(session, frame));
     if (isAlone && this.#hasNoWaitingRequests()) return frame;
     if (this.#sampler !== undefined && !session.isPeer) this.#sampler.sample(frame);
+    if (session.routesToMaster) this.#leaveChoiceToClient(session, frame);
     const { tokenState } = session;
     const resolved = this.#withLevels(session, frame);
     if (tokenState !== undefined && this.readYourWrites.hold(session, tokenState, resolved))
       return undefined;
     return this.#routeFrame(session, resolved, isEarlier ? 'earlier' : 'plain');
+  }
+
+  /**
+   * For a client that watches the topology, or starts to. The two kinds of session lock their keys
+   * differently, so no request may be waiting.
+   */
+  #leaveChoiceToClient(session: Session, frame: Uint8Array): void {
+    if (!session.watchesTopology && frame[REQUEST_OPCODE_AT] !== OP_WATCH_TOPOLOGY) return;
+    if (session.forwardedBytes + session.heldBytes > 0 || this.#dispatcher.holdsKeys(session))
+      return;
+    session.routesToMaster = false;
+    session.choosesOwners = true;
   }
 
   /** Makes the same decisions as `request`, for a session with `routesToMaster`. */
@@ -381,9 +395,12 @@ export class Coordinator implements Stage {
       }
       let isLocal: boolean;
       if (session.isPeer && kind === 'plain' && this.#isReadOfCopy(reader)) isLocal = true;
+      // The runner of calls rejects it as invalid.
+      else if (isCallPart(opcode, reader.flags) && !maySendParts(session)) isLocal = true;
       else if (isRouted(opcode) && kind !== 'fenced') {
         // A READ_CALL must see the writes of earlier CALLs, which only the master is sure to have.
-        const toMaster = isForMaster || opcode === OP_READ_CALL;
+        const toMaster =
+          isForMaster || opcode === OP_READ_CALL || this.#overridesChoice(session, reader);
         const path =
           kind === 'earlier' ? 'dispatcher' : relay.route(frame, reader, copier, nowMs, toMaster);
         isLocal = path === 'local' && !isEvictedRead(this.#deps, session, reader);
@@ -405,6 +422,11 @@ export class Coordinator implements Stage {
     return local.length === 0 ? undefined : joinRanges(frame, local);
   }
 
+  /** Whether a request needs the master, whichever owner its client has chosen. */
+  #overridesChoice({ choosesOwners }: Session, { opcode, level }: RequestReader): boolean {
+    return choosesOwners && isLevelOne(level) && !(isRead(opcode) && hasSteadyRoles(this.#deps));
+  }
+
   /** Without FOR_MASTER, a peer's READ_CALL is for the copy in its zone. */
   #isReadOfCopy(reader: RequestReader): boolean {
     const isRead = reader.opcode === OP_READ_CALL && isLevelOne(reader.level);
@@ -413,13 +435,11 @@ export class Coordinator implements Stage {
 
   /**
    * The part of a split command never waits: it is relayed, and runs at once on the master of all
-   * its slots. Otherwise it is refused, and the Redis port repeats it slot by slot. Returns true to
-   * pass it to the runner of calls, which rejects that of a client as invalid.
+   * its slots. Otherwise it is refused, and the Redis port repeats it slot by slot.
    */
   #checkPart(session: Session, frame: Uint8Array, reader: RequestReader, isLocal: boolean) {
     const { id, opcode, keyAt, valueAt, end } = reader;
     const { view, deliver } = this.#deps;
-    if (!session.isPeer && !session.routesToMaster) return true;
     const mayRun = isLocal && session.isPeer && !view.isDurable(frame, keyAt, valueAt);
     if (mayRun && this.#relay.routes.isMasterOfPart(frame, valueAt, end)) return true;
     deliver(session, responseMessage({ id, opcode, status: STATUS.UNAVAILABLE }));
@@ -546,6 +566,11 @@ function joinRanges(frame: Uint8Array, ranges: readonly number[]): Uint8Array {
   for (let n = 0, to = 0; n < ranges.length; n += 2)
     to = copyInto(joined, to, frame, ranges[n] as number, ranges[n + 1] as number);
   return joined;
+}
+
+/** Only the Redis port splits commands. No other protocol but the native one could forge a part. */
+function maySendParts({ isPeer, routesToMaster, protocol }: Session): boolean {
+  return isPeer || (routesToMaster && protocol !== 'websocket');
 }
 
 function needsQuorum({ opcode, level }: RequestReader): boolean {

@@ -147,7 +147,11 @@ export class Dispatcher {
   constructor(deps: DispatcherDeps) {
     this.#deps = deps;
     const { view, progress, calls, health } = deps;
-    const isDown = (member: Member): boolean => health.stateOf(member) === 'down';
+    // A client that chooses its owners has given up on the master too, as a second witness.
+    const isDown = (member: Member, { choosesOwners }: Session): boolean => {
+      const state = health.stateOf(member);
+      return state === 'down' || (state === 'doubtful' && choosesOwners);
+    };
     this.#routeDeps = { view, progress, calls, isDown, reachable: this.#reachable };
     const ownerSets = new OwnerSets(deps);
     this.#ownerSets = ownerSets;
@@ -315,7 +319,7 @@ export class Dispatcher {
   #allowForLongCall(request: KeyRequest, nowMs: number): void {
     const { view, progress } = this.#deps;
     const untilMs = nowMs + request.timeoutMs / 2;
-    if (!request.session.routesToMaster || untilMs <= request.deadlineMs) return;
+    if (!request.waitsLikeRedis || untilMs <= request.deadlineMs) return;
     const nodes = [view.self, view.masterOf(request.key)?.id ?? view.self];
     if (nodes.some((id) => progress.isBusy(id, view.self))) request.deadlineMs = untilMs;
   }
@@ -449,8 +453,9 @@ export class Dispatcher {
 
   #runHere(request: KeyRequest): Decision {
     const { view, failover } = this.#deps;
-    const { session, isRead } = request;
-    const self = !isRead && session.routesToMaster ? view.memberOf(view.self) : undefined;
+    const { session, isRead, routesToMaster } = request;
+    const self =
+      !isRead && routesToMaster && !session.isPeer ? view.memberOf(view.self) : undefined;
     if (self !== undefined) failover.onWrite(request, self);
     return this.#applyLevel(request);
   }
@@ -542,7 +547,7 @@ export class Dispatcher {
   }
 
   /** How long a request waits for a master, if its deadline allows. */
-  #maxWaitMs({ session, opcode, key }: KeyRequest): number {
+  #maxWaitMs({ waitsLikeRedis, opcode, key }: KeyRequest): number {
     const { view, progress, failover } = this.#deps;
     // `getOrSet` can call its loader without these. A master that is only silent may be busy.
     if (opcode === OP_LEASE || opcode === OP_FILL) {
@@ -550,7 +555,7 @@ export class Dispatcher {
       if (!master || lacksMaster(view, progress, key) || failover.isDown(master)) return 0;
     }
     if (view.isInMinority && isCutOff(view)) return MINORITY_WAIT_MS;
-    return session.routesToMaster ? REDIS_WAIT_MS : Number.POSITIVE_INFINITY;
+    return waitsLikeRedis ? REDIS_WAIT_MS : Number.POSITIVE_INFINITY;
   }
 
   /**
@@ -618,7 +623,7 @@ export class Dispatcher {
    * nodes that executed them, or from witnesses.
    */
   #readWithToken(request: KeyRequest): Decision {
-    const { view, progress, readYourWrites } = this.#deps;
+    const { view, progress, readYourWrites, health } = this.#deps;
     const { tokenState } = request.session;
     // The tail of a chain has every acknowledged write.
     if (tokenState === undefined || view.topology?.strategy === 'chain') return 'run';
@@ -626,6 +631,9 @@ export class Dispatcher {
     const base = readingOwner({ view, progress, reachable: this.#reachable }, key);
     if (base === undefined) return 'run';
     const { ids, unreachable, lost } = readYourWrites.requiredNodes(tokenState, base.id);
+    // A token adds to what the master has, and so does not replace it.
+    const master = request.routesToMaster ? view.masterOf(key) : undefined;
+    if (master && master.id !== base.id && health.stateOf(master) === 'up') ids.add(master.id);
     // A primary has every acknowledged write, so a plain read is enough. The exception is a
     // failover: a node that issued the token is unreachable, and its successor may lack its writes.
     if (unreachable.length === 0 && (view.hasPrimaries || (ids.size === 0 && !lost))) return 'run';

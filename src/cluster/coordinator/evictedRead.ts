@@ -1,7 +1,7 @@
 /**
- * Owners agree on the hot keys, but each evicts the others at its own time. A read at level `one`
- * of a key that this node may have evicted is therefore answered by the key's first owner, as are
- * the reads of the Redis port and the key listings.
+ * Owners agree on the hot keys, but each evicts the others at its own time. With `--routing
+ * nearest`, a read at level `one` of a key that this node may have evicted is therefore answered by
+ * the key's first owner, as are the key listings.
  *
  * Native connections are left out: their clients send a read to the first owner themselves, and
  * could not afford a second lookup for each. Sessions with a token are left out too, because the

@@ -117,11 +117,13 @@ export class FailoverRouting {
     const { key } = read;
     // Only the tail of a chain knows which writes are acknowledged.
     if (view.isDurable(key) || view.topology?.strategy === 'chain') return undefined;
-    if (session.tokenState !== undefined) return undefined;
     if (!session.mayReadCopies || this.#readsRecentWrite(target, read)) return undefined;
     const owners = view.candidatesFor('read', key);
     const others = owners.filter(({ id }) => id !== target.id && view.isInSync(id));
     const copy = others.find(({ id }) => id === view.self) ?? this.#firstNotDown(others);
+    // Only this node's copy can be known to have the writes of a token.
+    const { tokenState } = session;
+    if (tokenState && (copy?.id !== view.self || tokenState.unmet.length > 0)) return undefined;
     return copy && localReads.isInSync(copy.id) ? copy : undefined;
   }
 

@@ -69,18 +69,30 @@ export function ownsAllKeys({ placement, previousPlacement, selfIndex }: Cluster
   return isOwner && previousPlacement === undefined && placement?.copies === owners;
 }
 
+/**
+ * Whether a client that chooses its owners can be right about them. Otherwise this node may have
+ * lost a key's role, or still lack the writes of its last master. `detectTimeJumps` must precede.
+ */
+export function hasSteadyRoles({ view, progress }: Omit<FastPathDeps, 'clock'>): boolean {
+  return view.isSettled && progress.replicaState.isLeaseValid;
+}
+
 /** `ownsAll` is the result of `ownsAllKeys`. No key of the frame may be durable. */
 export function isLocalFrame(
   deps: FastPathDeps,
-  { isPeer, tokenState, routesToMaster }: Session,
+  { isPeer, tokenState, routesToMaster, choosesOwners }: Session,
   frame: Uint8Array,
   ownsAll: boolean,
 ): boolean {
   const { view, progress } = deps;
   if (routesToMaster || progress.replicaState.isReadOnly) return false;
+  if (choosesOwners) {
+    progress.replicaState.checkLease(deps.clock.nowMs());
+    if (!hasSteadyRoles(deps)) return false;
+  }
   const hasUnmetWatermarks = tokenState !== undefined && tokenState.unmet.length > 0;
   const { hasPrimaries } = view;
-  // Reads do not depend on the time, and reading the clock costs more than all the rest.
+  // Reads do not depend on the time, and checking the clock costs more than all the rest.
   const from =
     hasPrimaries || hasUnmetWatermarks ? 0 : skipLocalReads(view, frame, isPeer || ownsAll);
   if (from === frame.length) return true;
@@ -93,7 +105,9 @@ export function isLocalFrame(
   for (let at = from; at <= end; ) {
     const opcode = frame[at + REQUEST_OPCODE_AT] as number;
     if (isRouted(opcode)) {
-      if (!isLocalReplica(view, frame, at, isPeer || ownsAll)) return false;
+      const needsMaster = choosesOwners && !isRead(opcode);
+      if (needsMaster && !canServeAlone(view, frame, at, true)) return false;
+      if (!needsMaster && !isLocalReplica(view, frame, at, isPeer || ownsAll)) return false;
       if (hasUnmetWatermarks) return false;
       if (opcode === OP_READ_CALL || !isBlind(frame, at, opcode)) return false;
     } else if (opcode === OP_CHECK_WATERMARK || opcode === OP_CLOCK || opcode === OP_INDIRECT)
@@ -162,7 +176,12 @@ function isLocalWithPrimaries(
 }
 
 /** Whether the request needs no other node, and this node has its key and the required role. */
-function canServeAlone(view: ClusterView, frame: Uint8Array, at: number): boolean {
+function canServeAlone(
+  view: ClusterView,
+  frame: Uint8Array,
+  at: number,
+  asMaster = false,
+): boolean {
   const flags = u16At(frame, at + REQUEST_FLAGS_AT);
   if (!hasLevelOne(frame, at) || (flags & FLAG_PEEK) !== 0) return false;
   const keyAt = at + REQUEST_HEADER_BYTES + FIELD_BYTES * fieldsIn(flags);
@@ -170,6 +189,7 @@ function canServeAlone(view: ClusterView, frame: Uint8Array, at: number): boolea
   const end = at + u32At(frame, at + SIZE_AT);
   // Malformed: leave it to the slow path and the core.
   if (keyEnd === keyAt || keyEnd > end || end > frame.length) return false;
+  if (asMaster) return view.actsAsMasterOf(frame, keyAt, keyEnd);
   if (!view.hasPrimaries) return view.holds(frame, keyAt, keyEnd);
   const role = isRead(frame[at + REQUEST_OPCODE_AT] as number) ? 'read' : 'write';
   return view.canServe(role, frame, keyAt, keyEnd);

@@ -87,7 +87,7 @@ export class Forwarding {
         if (isRead && targets.length === 1 && !areCopies)
           if (failover.copyFor(request.session, request, target)) callback(undefined);
       };
-      const waitsForBusyPeer = request.session.routesToMaster;
+      const waitsForBusyPeer = request.waitsLikeRedis;
       const pending = { id: 0, deadlineMs, waitsForBusyPeer, callback, onSlow };
       this.#send(request, target, areCopies, pending);
     };
@@ -120,15 +120,36 @@ export class Forwarding {
     else if (target.id === view.self) this.#deps.callLocal(bytes, pending.callback);
     else if (request.isPlainRead || (request.isRead && usesOnlyMaster)) send();
     else {
-      this.#shareCopy(request, target, () =>
-        this.#awaitTargetClock(request, target, () => {
-          if (clock.monotonicMs() >= deadlineMs) reject(request, STATUS.TIMEOUT);
-          // The steps so far have waited for the target, and may have found it failed.
-          else if (!failover.maySendTo(target)) pending.callback(undefined, true);
-          else send();
-        }),
-      );
+      const prepare = (): void =>
+        this.#shareCopy(request, target, () =>
+          this.#awaitTargetClock(request, target, () => {
+            if (clock.monotonicMs() >= deadlineMs) reject(request, STATUS.TIMEOUT);
+            // The steps so far have waited for the target, and may have found it failed.
+            else if (!failover.maySendTo(target)) pending.callback(undefined, true);
+            else send();
+          }),
+        );
+      if (session.choosesOwners && !request.isRead) this.#probe(target, pending, prepare);
+      else prepare();
     }
+  }
+
+  /**
+   * A client that chooses its owners has found the master unreachable. If it hangs, a write that is
+   * sent to it has an unknown outcome, whereas one that is held back can run on another owner.
+   */
+  #probe(target: Member, pending: PendingRequest, proceed: () => void): void {
+    const { forwarder } = this.#deps;
+    let isDone = false;
+    const callback = (response?: ResponseReader): void => {
+      if (isDone) return;
+      isDone = true;
+      if (response === undefined) pending.callback(undefined, true);
+      else proceed();
+    };
+    const probe = { id: 0, deadlineMs: pending.deadlineMs, callback, onSlow: () => callback() };
+    if (forwarder.canReach(target)) forwarder.send(target, CLOCK_REQUEST, probe);
+    else proceed();
   }
 
   /** Step 1: gives the target this node's copy. If that fails, the write still runs. */

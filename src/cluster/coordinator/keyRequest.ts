@@ -142,6 +142,11 @@ export class KeyRequest implements OrderedRequest<KeyRequest> {
     return this.isRead && !isCall(this.opcode);
   }
 
+  /** Whether it needs the master and has no deadline of its own, like a Redis command. */
+  get waitsLikeRedis(): boolean {
+    return this.session.routesToMaster && this.timeoutMs === DEFAULT_TIMEOUT_MS;
+  }
+
   /** A view of the whole request. */
   get bytes(): Uint8Array {
     const { buffer, at, length } = this;

@@ -34,12 +34,7 @@ import type { Dispatcher } from './dispatcher.js';
 import type { FailoverRouting } from './failoverRouting.js';
 import { HEDGE_MS, isRefusal } from './forwarding.js';
 import { hashKey, type KeyClaim } from './keyOrder.js';
-import {
-  DEFAULT_TIMEOUT_MS,
-  FrameCopier,
-  KeyRequest,
-  orderHashOf,
-} from './keyRequest.js';
+import { DEFAULT_TIMEOUT_MS, FrameCopier, KeyRequest, orderHashOf } from './keyRequest.js';
 import type { LocalReads } from './localReads.js';
 import type { PeerHealth } from './peerHealth.js';
 import { FOR_MASTER, prefixFor } from './peerRequests.js';
@@ -135,7 +130,7 @@ class RelayedRequest implements PendingRequest {
   }
 
   get waitsForBusyPeer(): boolean {
-    return this.owner.isForRedisClient;
+    return this.owner.routesToMaster && this.timeoutMs === DEFAULT_TIMEOUT_MS;
   }
 
   get bytes(): Uint8Array {
@@ -306,7 +301,7 @@ export class SessionRelay {
     this.#session = session;
   }
 
-  get isForRedisClient(): boolean {
+  get routesToMaster(): boolean {
     return this.#session.routesToMaster;
   }
 

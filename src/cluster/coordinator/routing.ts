@@ -1,11 +1,11 @@
 /**
  * Decides where a request for a key is executed.
  *
- * Multi-master: any owner may execute it, except that read-modify-writes, calls and the requests of
- * Redis clients run on one owner, the master (`topology/masters.ts`). No other owner stands in for
- * it, because two nodes would update the key concurrently. Only if there is no live master with a
- * lease do the reads and blind writes of Redis clients run on any owner too, and the latter already
- * when no link reaches the master.
+ * Multi-master: read-modify-writes, calls and the requests with `routesToMaster` run on one owner,
+ * the master (`topology/masters.ts`), and any owner may execute the others. No other owner stands
+ * in for the master, because two nodes would update the key concurrently. Only if there is no live
+ * master with a lease do reads and blind writes run on any owner, and the latter already when no
+ * link reaches the master.
  *
  * Primary-replica and chain: the request runs on a node with the required role. A write at the head
  * of a chain is acknowledged once every node down to the tail has it, whatever its consistency
@@ -30,7 +30,7 @@ export interface RoutedRequest {
   readonly session: Session;
   readonly opcode: number;
   readonly key: Uint8Array;
-  /** True for a READ_CALL, and if the client's session has `routesToMaster`, here or on a peer. */
+  /** True for a READ_CALL, and if the client's session asks for it, here or on a peer. */
   readonly routesToMaster: boolean;
 }
 
@@ -57,7 +57,7 @@ export type Route =
 export interface MultiMasterDeps extends Pick<NodeContext, 'view' | 'progress'> {
   readonly calls?: Pick<Pipeline['calls'], 'isPlain' | 'isBlind'>;
   /** Whether no link reaches a member that gossip may still report alive (`peerHealth.ts`). */
-  readonly isDown?: (member: Member) => boolean;
+  readonly isDown?: (member: Member, session: Session) => boolean;
   /** Filters out the owners that cannot be reached. */
   readonly reachable: (owners: readonly Member[]) => Member[];
 }
@@ -95,10 +95,16 @@ export function lacksMaster(
 /** Whether a request that is meant for its master may run on any owner now. */
 function mayRunAnywhere(deps: MultiMasterDeps, request: MultiMasterRequest): boolean {
   const { view, progress, calls, isDown } = deps;
-  const { opcode, flags, key } = request;
+  const { session, opcode, flags, key } = request;
   const master = view.masterOf(key);
   if (master && !view.hasLostMaster(key) && !lacksMaster(view, progress, key))
-    return isDown?.(master) === true && !!request.bytes && calls?.isBlind(request.bytes) === true;
+    return (
+      isDown?.(master, session) === true &&
+      !!request.bytes &&
+      calls?.isBlind(request.bytes) === true
+    );
+  // A node that has just started takes the members for down until it has heard of them.
+  if (progress.replicaState.isStarting && view.hasLostMaster(key)) return false;
   // The route table has no bytes, and asks only about native commands.
   return request.bytes ? calls?.isPlain(request.bytes) === true : !isReadModifyWrite(opcode, flags);
 }
@@ -114,9 +120,10 @@ export function routeMultiMaster(deps: MultiMasterDeps, request: MultiMasterRequ
   const isReadOnly = (id: string): boolean => progress.isReadOnly(id, view.self);
   const writableOwners = (): Member[] =>
     deps.reachable(view.candidatesFor('read', key)).filter(({ id }) => !isReadOnly(id));
-  // A demoted node may lack any number of the writes that a Redis client has made on the master.
+  // A demoted node may lack any number of the writes that a client has made on the master.
   const isBehind =
-    session.routesToMaster &&
+    request.routesToMaster &&
+    !session.isPeer &&
     view.isDemoted &&
     writableOwners().some(({ id }) => view.isInSync(id));
   const isEligible = ({ id }: Pick<Member, 'id'>): boolean =>

@@ -47,7 +47,10 @@ export class TopologyService implements Service {
       session.send(responseMessage({ id, opcode, status: validity || STATUS.BAD_REQUEST }));
       return;
     }
-    if (opcode === OP_WATCH_TOPOLOGY) this.#watchers.set(session, id);
+    if (opcode === OP_WATCH_TOPOLOGY) {
+      this.#watchers.set(session, id);
+      session.watchesTopology = true;
+    }
     session.send(this.#responseFor(id, opcode, Number(knownVersion)));
   }
 

@@ -684,7 +684,8 @@ export class RespConnection
   }
 
   #resetReads(): void {
-    const isLocal = this.#thread.limits.respReads === 'local';
+    const { respReads, routing } = this.#thread.limits;
+    const isLocal = respReads === 'local' || routing === 'nearest';
     this.session.prefersLocalReads = isLocal && this.host.kind === 'port';
   }
 

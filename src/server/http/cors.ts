@@ -26,7 +26,8 @@ export const PREFLIGHT_REPLY: Reply = {
     ['access-control-allow-methods', 'GET, HEAD, PUT, POST, PATCH, DELETE'],
     [
       'access-control-allow-headers',
-      'accept, authorization, content-type, if-match, if-none-match, orlop-level, orlop-session',
+      'accept, authorization, content-type, if-match, if-none-match, orlop-level, ' +
+        'orlop-routing, orlop-session',
     ],
     ['access-control-max-age', '600'],
   ],

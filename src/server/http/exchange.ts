@@ -23,6 +23,8 @@ export function readHeaders(all: Readonly<Record<string, unknown>>) {
     ifNoneMatch: headers['if-none-match'] ?? '',
     /** `orlop-level`: the consistency level. */
     level: headers['orlop-level'] ?? '',
+    /** `orlop-routing`: the owner that runs the request. */
+    routing: headers['orlop-routing'] ?? '',
     /** `orlop-session`: the read-your-writes token from an earlier reply. */
     session: headers['orlop-session'] ?? '',
     origin: headers.origin ?? '',

@@ -56,6 +56,7 @@ function batch(json: JsonCall, kind: Operation['kind'], schema: z.ZodType<{ item
   });
   if (tokenState !== undefined) tokenState.id = TOKEN_UPDATE_ID;
   session.tokenState = tokenState;
+  session.routesToMaster = call.routesToMaster;
   try {
     session.execute(operations, { level }, (results) => {
       session.close();

@@ -8,7 +8,7 @@ import { DATABASE_RULE, isDatabase, storedKey } from '../../base/databases.js';
 import { SharedPool } from '../../base/sharedPool.js';
 import { withoutCharge } from '../../base/workBudget.js';
 import { InlineBudget, NEEDS_TURN, runCostly } from '../../pipeline/budgetedTask.js';
-import type { Limits } from '../../pipeline/limits.js';
+import { type Limits, routesToMaster } from '../../pipeline/limits.js';
 import { labelOf } from '../../pipeline/session.js';
 import { TokenState } from '../../pipeline/tokenState.js';
 import { badRequest } from '../../protocol/badRequest.js';
@@ -79,6 +79,7 @@ export class KeyCall implements RoutedRequest {
   readonly key: Uint8Array;
   readonly level: number;
   readonly tokenState: TokenState | undefined;
+  readonly routesToMaster: boolean;
 
   constructor(deps: KeyCall['deps'], request: RoutedRequest, isStrong: boolean) {
     const { exchange, route } = request;
@@ -92,6 +93,7 @@ export class KeyCall implements RoutedRequest {
     // Strong keys are linearizable, so no level or session could add to their guarantee.
     this.level = isStrong ? LEVEL_DEFAULT : parseLevel(exchange);
     this.tokenState = isStrong ? undefined : parseToken(exchange);
+    this.routesToMaster = parseRouting(exchange) ?? routesToMaster(deps.limits);
   }
 
   get label(): string {
@@ -206,7 +208,8 @@ export class KeyCall implements RoutedRequest {
     withoutCharge(() => {
       const frame = writer.frame();
       pipeline.showToMonitor(this, frame);
-      const cancel = pipeline.call(principal, frame, respond, tokenState);
+      const toMaster = this.routesToMaster;
+      const cancel = pipeline.call(principal, frame, respond, tokenState, undefined, toMaster);
       writer.clear(KEEP_BYTES);
       exchange.onAborted(cancel);
     });
@@ -271,6 +274,13 @@ function parseLevel({ headers }: HttpExchange): number {
   if (headers.level === '') return LEVEL_DEFAULT;
   if (isConsistencyLevel(headers.level)) return encodeLevel(headers.level);
   throw badRequest(`orlop-level must be one of: ${CONSISTENCY_LEVELS.join(', ')}`);
+}
+
+/** Whether `orlop-routing` asks for the master. Returns undefined if it is absent. */
+function parseRouting({ headers: { routing } }: HttpExchange): boolean | undefined {
+  if (routing === '') return undefined;
+  if (routing === 'master' || routing === 'nearest') return routing === 'master';
+  throw badRequest('orlop-routing must be master or nearest');
 }
 
 /** Parses `orlop-session`. Returns undefined if it is absent. */

@@ -4,7 +4,7 @@
  */
 import { COST, chargeWork, withoutCharge } from '../../base/workBudget.js';
 import { runBudgeted } from '../../pipeline/budgetedTask.js';
-import type { Limits } from '../../pipeline/limits.js';
+import { type Limits, routesToMaster } from '../../pipeline/limits.js';
 import type { RecordedClient } from '../../pipeline/localClient.js';
 import type { Pipeline } from '../../pipeline/pipeline.js';
 import { Session } from '../../pipeline/session.js';
@@ -94,6 +94,7 @@ export class OperationSession extends Session {
     this.#limits = limits;
     this.#client = client;
     this.protocol = client.protocol;
+    this.routesToMaster = routesToMaster(limits);
     pipeline.open(this);
   }
 

@@ -15,7 +15,7 @@
  */
 
 import type { Timers } from '../../base/timers.js';
-import { type Limits, MAX_HANDSHAKE_UNREAD_BYTES } from '../../pipeline/limits.js';
+import { type Limits, MAX_HANDSHAKE_UNREAD_BYTES, routesToMaster } from '../../pipeline/limits.js';
 import type { Pipeline } from '../../pipeline/pipeline.js';
 import { describeConnection, Session } from '../../pipeline/session.js';
 import { COUNTER, increment, type ThreadCounters } from '../../pipeline/sharedState.js';
@@ -275,6 +275,7 @@ export class Connection extends Session {
     }
     if (accepted === undefined) return;
     this.principal = accepted.principal;
+    this.routesToMaster = !this.isPeer && routesToMaster(this.#deps.limits);
     this.name = accepted.name;
     if (accepted.rest.length > 0) this.#deps.pipeline.submit(this, accepted.rest);
   }

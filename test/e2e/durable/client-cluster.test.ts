@@ -116,8 +116,8 @@ it('a new client avoids a hung member, and then the stranger that takes its addr
   await writer.close();
 
   await cluster.at(2).freeze();
-  // With these limits, a read that waited for the hung node would outlast the test.
-  const patient = { timeoutMs: 2e9, hedgeMs: 2e9, connectTimeoutMs: 2e9 };
+  // With these limits, a read that waited for the hung node beyond `hedgeMs` would outlast the test.
+  const patient = { timeoutMs: 2e9, connectTimeoutMs: 2e9 };
   const { client: reader } = await open(cluster.at(0).url, patient);
   expect(await reader.getMany(keys)).toEqual(keys.map(() => 'ours'));
   await reader.close();

@@ -1,4 +1,5 @@
 /** Clock skew detection and correction. libfaketime shifts the clocks of running nodes. */
+
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
@@ -7,6 +8,7 @@ import { text } from 'node:stream/consumers';
 import { afterAll, expect, it, onTestFinished } from 'vitest';
 import { Skew, skewProblem } from '../../faults/cluster/skew.js';
 import { tempDir } from '../../support/tempDir.js';
+import { NEAREST } from '../support/httpRequest.js';
 import { openNotifySocket } from '../support/notifySocket.js';
 import type { TestServer } from '../support/server.js';
 import { TestCluster } from '../support/testCluster.js';
@@ -18,7 +20,7 @@ const skew = new Skew();
 afterAll(() => skew.close());
 
 async function put({ httpUrl }: TestServer, key: string, level = 'one', match = '') {
-  const headers = { 'orlop-level': level, ...(match && { 'if-none-match': match }) };
+  const headers = { ...NEAREST, 'orlop-level': level, ...(match && { 'if-none-match': match }) };
   const reply = await fetch(`${httpUrl}/v1/keys/${key}`, { method: 'PUT', body: 'x', headers });
   await reply.text();
   return reply;
@@ -26,7 +28,7 @@ async function put({ httpUrl }: TestServer, key: string, level = 'one', match = 
 
 /** Returns the timestamp in a key's version, in Unix milliseconds, or 0 if the key is missing. */
 async function writeTime({ httpUrl }: TestServer, key: string): Promise<number> {
-  const reply = await fetch(`${httpUrl}/v1/keys/${key}`, { method: 'HEAD' });
+  const reply = await fetch(`${httpUrl}/v1/keys/${key}`, { method: 'HEAD', headers: NEAREST });
   const tag = reply.headers.get('etag') ?? '"0"';
   return Number(BigInt(tag.slice(1, -1)) >> 22n);
 }

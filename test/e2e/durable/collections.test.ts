@@ -229,7 +229,7 @@ it('reads, backs up, recovers and edits them on the disk tier', async () => {
 
 /** At level `one`, an owner reads its own copy. */
 async function expectOwnCopies(server: TestServer): Promise<void> {
-  const socket = await RawSocket.connect(server.url);
+  const socket = await RawSocket.connectRouting(server.url);
   for (const type of NAMES) {
     const encoding = kindOfKeyType(type);
     const copy = async (): Promise<unknown> => {

@@ -48,7 +48,7 @@ async function fill(redis: RespClient, key: string, ttlMs: number): Promise<void
 
 /** The fields in the store, with those that have expired. */
 async function storedFields(server: TestServer, key: string) {
-  const socket = await RawSocket.connect(server.url);
+  const socket = await RawSocket.connectRouting(server.url);
   const response = await socket.request({ ...get(1, key), encoding: TYPE_EXPIRING_HASH });
   await socket.close();
   return response.status === STATUS.OK ? jsonElements('expiring hash', response.body) : undefined;

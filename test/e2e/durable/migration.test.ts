@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { tempDir } from '../../support/tempDir.js';
 import { orlop } from '../support/cli.js';
 import { fetchNodes, waitForView } from '../support/cluster.js';
-import { httpRequest } from '../support/httpRequest.js';
+import { httpRequest, NEAREST } from '../support/httpRequest.js';
 import { fetchMetric, type TestServer } from '../support/server.js';
 import { TestCluster } from '../support/testCluster.js';
 
@@ -23,7 +23,7 @@ async function waitForStableTopology(server: TestServer, members: string): Promi
 /** Reads a key, retrying while the node cannot reach any of its owners. */
 async function get({ httpUrl }: TestServer, key: string): Promise<string> {
   for (let attempt = 0; ; attempt++) {
-    const reply = await httpRequest(`${httpUrl}/v1/keys/${key}`);
+    const reply = await httpRequest(`${httpUrl}/v1/keys/${key}`, { headers: NEAREST });
     const text = reply.bytes.toString();
     if (reply.status === 200) return text;
     if (reply.status !== 503 || attempt === 200) return `${reply.status} ${text}`;

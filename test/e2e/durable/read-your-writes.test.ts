@@ -2,6 +2,7 @@
  * Read-your-writes sessions on three nodes. Replication lag is induced by writing a small value
  * while a large one is still being replicated.
  */
+
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
@@ -20,6 +21,8 @@ import { ResponseReader } from '../../../src/protocol/responseReader.js';
 import { OP_HELLO, SUBPROTOCOL } from '../../../src/protocol/wire.js';
 import { tempDir } from '../../support/tempDir.js';
 import { waitForView } from '../support/cluster.js';
+import { NEAREST } from '../support/httpRequest.js';
+import { RawSocket, get as rawGet, set as rawSet } from '../support/rawSocket.js';
 import type { TestServer } from '../support/server.js';
 import { TestCluster } from '../support/testCluster.js';
 
@@ -27,12 +30,12 @@ const NAMES = ['a', 'b', 'c'];
 const LONG = 'x'.repeat(6 * 1024 * 1024);
 
 async function put(server: TestServer, key: string, body: string, session = '') {
-  const headers = session === '' ? {} : { 'orlop-session': session };
+  const headers = { ...NEAREST, ...(session && { 'orlop-session': session }) };
   return fetch(`${server.httpUrl}/v1/keys/${key}`, { method: 'PUT', body, headers });
 }
 
 async function get(server: TestServer, key: string, session = ''): Promise<string | undefined> {
-  const headers = session === '' ? {} : { 'orlop-session': session };
+  const headers = { ...NEAREST, ...(session && { 'orlop-session': session }) };
   const reply = await fetch(`${server.httpUrl}/v1/keys/${key}`, { headers });
   const body = await reply.text();
   if (reply.status === 200) return body;
@@ -85,6 +88,38 @@ describe('read-your-writes', () => {
     expect(stale).toBeGreaterThan(0);
     const invalid = { headers: { 'orlop-session': 'not a session token' } };
     expect((await fetch(`${b.httpUrl}/v1/keys/short`, invalid)).status).toBe(400);
+  });
+
+  it('without a session, a read sees the writes through other nodes by default', async () => {
+    const nodes = cluster.abc;
+    const sockets = await Promise.all(nodes.map(({ url }) => RawSocket.connect(url)));
+    const routing = await Promise.all(nodes.map(({ url }) => RawSocket.connectRouting(url)));
+    const urlAt = (n: number): string => `${nodes[n % 3]?.httpUrl}/v1/keys/ordered`;
+    const readAll = (): Promise<string[]> =>
+      Promise.all([
+        ...nodes.map(async (_, n) => (await fetch(urlAt(n))).text()),
+        ...sockets.map(
+          async (it) => `${Buffer.from((await it.request(rawGet(1, 'ordered'))).body)}`,
+        ),
+      ]);
+    for (let n = 0; n < 9; n++) {
+      const long = nodes.map((node) => put(node, 'long', LONG.slice(0, 1 << 20)));
+      const value = `round ${n}`;
+      const socket = [undefined, sockets, routing][Math.floor(n / 3)]?.[n % 3];
+      if (socket !== undefined) await socket.request(rawSet(1, 'ordered', value));
+      else await fetch(urlAt(n), { method: 'PUT', body: value });
+      expect(await readAll()).toEqual(Array(6).fill(value));
+      await Promise.all(long);
+    }
+    expect((await fetch(urlAt(0), { headers: { 'orlop-routing': 'any' } })).status).toBe(400);
+    await Promise.all([...sockets, ...routing].map((it) => it.close()));
+  });
+
+  it('concurrent writes through different nodes get different versions', async () => {
+    const write = async ({ httpUrl }: TestServer) =>
+      (await fetch(`${httpUrl}/v1/keys/tie`, { method: 'PUT', body: httpUrl })).headers.get('etag');
+    for (let n = 0; n < 30; n++)
+      expect(new Set(await Promise.all(cluster.abc.map(write))).size).toBe(3);
   });
 
   it('a client with a zone sees its own writes and deletes', async () => {

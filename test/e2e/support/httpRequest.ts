@@ -35,3 +35,6 @@ export function httpRequest(url: string, options: HttpOptions = {}): Promise<Htt
     sent.on('error', reject).end(body);
   });
 }
+
+/** Makes an owner use its own copy of a key, and not the master's. */
+export const NEAREST = { 'orlop-routing': 'nearest' } as const;

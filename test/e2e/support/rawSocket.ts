@@ -6,10 +6,12 @@ import { FrameWriter } from '../../../src/protocol/frameWriter.js';
 import { encodeRequest, type Request } from '../../../src/protocol/request.js';
 import { ResponseReader } from '../../../src/protocol/responseReader.js';
 import {
+  FLAG_VERSION,
   FLAG_WITH_META,
   OP_GET,
   OP_HELLO,
   OP_SET,
+  OP_WATCH_TOPOLOGY,
   SUBPROTOCOL,
 } from '../../../src/protocol/wire.js';
 
@@ -126,6 +128,17 @@ export class RawSocket {
   static async connect(url: string, token = ''): Promise<RawSocket> {
     const raw = await RawSocket.open(url);
     await raw.request(hello(0, token));
+    return raw;
+  }
+
+  /** Connects as a client that routes, whose reads an owner serves from its own copy. */
+  static async connectRouting(url: string, token = ''): Promise<RawSocket> {
+    const raw = await RawSocket.connect(url, token);
+    await raw.request({ id: 2 ** 31, opcode: OP_WATCH_TOPOLOGY, flags: FLAG_VERSION, version: 0n });
+    raw.socket.on('message', () => {
+      const others = raw.responses.filter(({ opcode }) => opcode !== OP_WATCH_TOPOLOGY);
+      raw.responses.splice(0, raw.responses.length, ...others);
+    });
     return raw;
   }
 

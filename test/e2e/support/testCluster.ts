@@ -9,7 +9,7 @@ import { afterAll, beforeAll, expect, onTestFinished, TestRunner } from 'vitest'
 import { byTier } from '../../support/tier.js';
 import { waitFor } from '../../support/waitFor.js';
 import { type NodesJson, startMember } from './cluster.js';
-import { type HttpOptions, httpRequest } from './httpRequest.js';
+import { type HttpOptions, httpRequest, NEAREST } from './httpRequest.js';
 import { freePorts } from './ports.js';
 import { type TestServer, THREADS } from './server.js';
 
@@ -210,8 +210,13 @@ export class TestCluster {
     return (await this.#requestKey(n, key, level, { method: 'DELETE' })).status;
   }
 
+  /** Node `n` runs the request on its own copy, if it has one, and not on the master's. */
   #requestKey(n: number, key: string, level: string, init: HttpOptions = {}) {
-    const headers = { 'orlop-level': level, ...(init.body !== undefined && PLAIN_TEXT) };
+    const headers = {
+      ...NEAREST,
+      'orlop-level': level,
+      ...(init.body !== undefined && PLAIN_TEXT),
+    };
     return this.#request(n, `/v1/keys/${encodeURIComponent(key)}`, { ...init, headers });
   }
 

@@ -13,7 +13,12 @@ import { nodeSockets } from '../../../src/client/nodeSocket.js';
 import { nodeTimers } from '../../../src/client/nodeTimers.js';
 import type { SocketFactory } from '../../../src/client/socket.js';
 import type { StatusDocument } from '../../../src/protocol/http/clusterDocuments.js';
-import { type HttpOptions, type HttpReply, httpRequest } from '../../e2e/support/httpRequest.js';
+import {
+  type HttpOptions,
+  type HttpReply,
+  httpRequest,
+  NEAREST,
+} from '../../e2e/support/httpRequest.js';
 import { PortForwarder } from '../../e2e/support/portForwarder.js';
 import { type ServerOptions, startServer, type TestServer } from '../../e2e/support/server.js';
 import { ABSENT, type ReadResult } from './history.js';
@@ -369,7 +374,7 @@ export class Nodes {
 
   /** Writes through node `n`. Returns the version, or undefined if not acknowledged. */
   async put(n: number, key: string, body: string, level: string): Promise<bigint | undefined> {
-    const headers = { 'orlop-level': level, 'content-type': 'text/plain' };
+    const headers = { ...NEAREST, 'orlop-level': level, 'content-type': 'text/plain' };
     const path = `/v1/keys/${encodeURIComponent(key)}`;
     const response = await this.#send(n, path, { method: 'PUT', body, headers }).catch(
       () => undefined,
@@ -379,7 +384,7 @@ export class Nodes {
 
   /** Reads the node's own copy of a key that it owns. Throws if it does not respond. */
   async readLocal(n: number, key: string): Promise<ReadResult> {
-    const headers = { 'orlop-level': 'one' };
+    const headers = { ...NEAREST, 'orlop-level': 'one' };
     const response = await this.#send(n, `/v1/keys/${encodeURIComponent(key)}`, { headers });
     if (response.status === 404) return ABSENT;
     if (response.status !== 200)

@@ -1,10 +1,12 @@
 /** Three copies of one key, in Orlop or in Redis. Each server has a network namespace and a log. */
+
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { SLOTS, slotOf } from '../../../src/base/slot.js';
+import { NEAREST } from '../../e2e/support/httpRequest.js';
 import { addressOf, Network } from '../cluster/network.js';
 import { Nodes, TOKEN, until } from '../cluster/nodes.js';
 import {
@@ -57,7 +59,11 @@ export function withOrlop(database: number, main: string | undefined, use: Use):
           return SERVERS.map(addressOf).indexOf(address ?? '');
         },
         readCopy: async (n) =>
-          Number(await (await nodes.request(n, `/v1/keys/${KEY}?database=${database}`)).text()),
+          Number(
+            await (
+              await nodes.request(n, `/v1/keys/${KEY}?database=${database}`, { headers: NEAREST })
+            ).text(),
+          ),
       }),
   );
 }

@@ -3,6 +3,7 @@
 import { MAX_PAGE_KEYS } from '../../../admin/diagnostics/keyListRequest.js';
 import type * as adminRequests from '../../../admin/requestSchemas.js';
 import { DATABASES } from '../../../base/databases.js';
+import { ROUTING_POLICIES } from '../../../config/config.js';
 import { CONSISTENCY_LEVELS } from '../../../protocol/consistencyLevel.js';
 import { RESP_MEDIA_TYPE, type RouteId } from '../../../protocol/http/httpRoutes.js';
 import type { Parameter } from '../../../protocol/http/openApi.js';
@@ -70,6 +71,9 @@ const CACHE_PARAMETERS = [
   DATABASE,
   header('orlop-level', "The consistency level; by default the cluster's.", {
     enum: CONSISTENCY_LEVELS,
+  }),
+  header('orlop-routing', "The owner that runs the request; by default the node's setting.", {
+    enum: ROUTING_POLICIES,
   }),
   header('orlop-session', 'For read-your-writes: `new`, or the token of an earlier response.'),
 ];

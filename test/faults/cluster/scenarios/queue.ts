@@ -122,7 +122,7 @@ export class RealQueueCluster implements QueueCluster {
     const get = { opcode: OP_GET, flags: FLAG_WITH_META | FLAG_NO_VALUE, level: LEVEL_ONE };
     const copies = keys.map((): string[] => []);
     for (const n of this.#nodes.running) {
-      const socket = await RawSocket.connect(this.#nodes.at(n).url, TOKEN);
+      const socket = await RawSocket.connectRouting(this.#nodes.at(n).url, TOKEN);
       socket.send(...keys.map((key, id) => ({ ...get, id, key, database: queue.database })));
       for (const { id, status, version } of await socket.take(keys.length))
         copies[id]?.push(status === STATUS.OK ? `version ${version}` : statusName(status));

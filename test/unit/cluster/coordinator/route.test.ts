@@ -171,7 +171,9 @@ class GeneratedNode {
   /** A request of a native client, a Redis client or a peer. */
   request(level: ConsistencyLevel): KeyRequest {
     const session = new LocalClient(this.oneIn(4) ? PEER : CLIENT);
-    Object.assign(session, { routesToMaster: this.oneIn(4) });
+    const routesToMaster = this.oneIn(4);
+    const choosesOwners = !routesToMaster && !session.isPeer && this.oneIn(3);
+    Object.assign(session, { routesToMaster, choosesOwners });
     return this.requestOf(session, this.pick(KINDS), this.pick(KEYS), level);
   }
 
@@ -190,7 +192,9 @@ class GeneratedNode {
       0,
       0,
     );
-    request.routesToMaster ||= kind.opcode === wire.OP_READ_CALL;
+    request.routesToMaster ||=
+      kind.opcode === wire.OP_READ_CALL ||
+      (session.choosesOwners && level === 'one' && !request.isRead);
     return request;
   }
 

@@ -76,6 +76,7 @@ describe('preconditions of writes', () => {
     ifMatch,
     ifNoneMatch,
     level: '',
+    routing: '',
     session: '',
     origin: '',
     fetchSite: '',
