@@ -72,7 +72,7 @@ export class Peer {
   readonly #liveness: Liveness;
   readonly #createDispatcher: () => Dispatcher;
   #dispatcher: Dispatcher | undefined;
-  /** The pending writes by `mapKeyOf`. Only a slow node needs them, so they are listed on demand. */
+  /** The pending writes by `mapKeyOf`. Only a slow node needs them, so they are listed lazily. */
   #writes: Map<string, Call[]> | undefined;
 
   constructor(owner: PeerOwner, urls: readonly string[], id?: string) {

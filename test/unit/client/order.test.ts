@@ -53,7 +53,7 @@ test('under chain replication, a read goes to the node that has a write of its k
   expect(nodes.received('b').at(-1)).toMatchObject({ opcode: OP_GET, key });
 });
 
-test('a read leaves a silent node if the write there is of another key, or has timed out', async () => {
+test('a read leaves a silent node whose write is of another key, or has timed out', async () => {
   const env = new FakeEnvironment();
   const nodes = new FakeCluster(env, ['a', 'b'], 2);
   const client = await nodes.connect();
