@@ -552,7 +552,7 @@ export class Dispatcher {
     // `getOrSet` can call its loader without these. A master that is only silent may be busy.
     if (opcode === OP_LEASE || opcode === OP_FILL) {
       const master = view.masterOf(key);
-      if (!master || lacksMaster(view, progress, key) || failover.isDown(master)) return 0;
+      if (!master || lacksMaster(view, progress, key) || !failover.mayRespond(master)) return 0;
     }
     if (view.isInMinority && isCutOff(view)) return MINORITY_WAIT_MS;
     return waitsLikeRedis ? REDIS_WAIT_MS : Number.POSITIVE_INFINITY;

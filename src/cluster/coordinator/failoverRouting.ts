@@ -83,8 +83,9 @@ export class FailoverRouting {
     return hasSuccessor ? 'wait' : { members: [] };
   }
 
-  isDown(member: Member): boolean {
-    return this.#deps.health.stateOf(member) === 'down';
+  /** Like `maySendTo`, but also true for a live member whose link is only silent. */
+  mayRespond(member: Member): boolean {
+    return this.maySendTo(member) || canReach(this.#deps, member);
   }
 
   maySendTo(target: Member): boolean {
