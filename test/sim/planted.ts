@@ -284,7 +284,7 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
   'first-response-wins': {
     scenario: 'replication',
     file: 'src/cluster/coordinator/quorumRead.js',
-    find: 'return resolveVersions(this.#replicas).newest;',
+    find: 'return resolveVersions(this.#trusted()).newest;',
     replace: 'return this.#replicas[0];',
     description: 'a quorum read returns the first response instead of the newest',
   },
