@@ -65,7 +65,8 @@ export function* forgetPage(deps: ForgettingDeps, doubt: Doubt, page: Uint8Array
   const removals = doubtful
     .filter((_, n) => verdicts[n] === OFFER.evicted)
     .map((offer, id) => {
-      const [key, version] = [keyOf(offer), versionOf(offer)];
+      const key = keyOf(offer);
+      const version = versionOf(offer);
       // A tombstone keeps the owners from handing the copy back to each other. But it also spreads
       // to an owner that has missed nothing, and whose copy is valid.
       const removal = isShared(key)

@@ -149,7 +149,7 @@ export class RemoteCluster {
     ];
   }
 
-  /** A peer that is gone takes its backlog along. With a data directory, it may yet bring it back. */
+  /** A peer that is gone takes its backlog along. With a data directory, it may bring it back. */
   #checkWriters(): void {
     const { view } = this.#deps;
     const { isPersistent } = this.#backlog.hintStore;
@@ -187,7 +187,7 @@ export class RemoteCluster {
   }
 
   /**
-   * A gap closes once both sides have resynced. A lost one is checked once more before that, because
+   * A gap closes once both sides have resynced. A lost one is first checked once more, because
    * this node may have evicted a write before the member could fetch it.
    */
   #closeGapIfDone(id: string, member: RemoteMember): void {

@@ -160,7 +160,7 @@ export class RemoteMember extends MemberStream {
     return this.isConnected && this.lagRecords > 0;
   }
 
-  /** Whether the member is down, or far behind. The other nodes are then likely to have a backlog too. */
+  /** Whether the member is down or far behind, so that peers probably have a backlog too. */
   get hasBacklog(): boolean {
     return !this.isConnected || this.#backlogMs !== undefined || this.#isDiscarding;
   }
@@ -302,7 +302,7 @@ export class RemoteMember extends MemberStream {
     }
   }
 
-  /** Call after `stop`. Turns the queue into hints, for another link to the member or another run. */
+  /** Call after `stop`. Turns the queue into hints, for another link or another run. */
   saveBacklog(): void {
     this.#recordCut();
     this.sender.dropAll();

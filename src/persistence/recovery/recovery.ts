@@ -351,10 +351,10 @@ class Attempt {
     const lost = await this.#runPass({ ...FULL_RANGE, mode: 'lost' }, files, undefined);
     if (lost === 0 || this.#largestBytes === 0) return;
     const needed = formatSize(2 ** Math.ceil(Math.log2(this.#largestBytes)));
+    const limit = formatSize(this.store.geometry.maxValueBytes);
     throw new InputError(
-      `a durable database has values above max-value, which is ` +
-        `${formatSize(this.store.geometry.maxValueBytes)} here: set max-value to ${needed} or more. ` +
-        'Its default follows the memory of the machine or container.',
+      `a durable database has values above max-value, which is ${limit} here: set max-value to ` +
+        `${needed} or more. Its default follows the memory of the machine or container.`,
     );
   }
 
