@@ -162,6 +162,9 @@ fsync: everysec
 # The level of requests that name none, such as those of Redis clients: one, quorum or all.
 # consistency: one
 
+# The owner that runs a request: the key's master, or the nearest, which may be stale.
+# routing: master
+
 # The number of Raft groups for strong keys and locks, fixed at bootstrap, and their total memory.
 # Default: 64mb, or less if memory is short.
 # strong-shards: 8

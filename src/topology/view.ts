@@ -445,7 +445,7 @@ export class ClusterView {
   /**
    * Whether this node has a lease unless that has only just ended. A peer's blind call then needs
    * the lease too. Otherwise one that is routed right before a freeze would be stamped after it,
-   * and win over its repetition at the next master, and over all later writes.
+   * and win over all later writes at the next master.
    */
   get expectsLease(): boolean {
     const { isIsolated, isStalled } = this.#masterState;
