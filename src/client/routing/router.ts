@@ -211,7 +211,7 @@ export class Router implements CallRouter, PeerOwner {
     for (const { id } of route) {
       const peer = this.#peers.get(id);
       const rank = peer === undefined || tried.includes(peer) ? RANK.down : peer.rank;
-      // A call waits until the attempt to connect is overdue, so that a key's calls go to one owner.
+      // A call waits until connecting is overdue, so that a key's calls go to one owner.
       if (rank === RANK.ready || rank === RANK.connecting) return peer;
       if (rank < bestRank) [best, bestRank] = [peer, rank];
     }
