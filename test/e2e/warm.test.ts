@@ -73,6 +73,13 @@ describe.each([
     expect(await target.call('HGET', 'b:hash', 'field')).toBe('newer');
   });
 
+  it('says that it has left out strong keys, unless the flags do', async () => {
+    const stderr = expect.stringContaining('incomplete: strong keys are not copied');
+    expect(await warm(from(), '--prefix', 'a:s')).toMatchObject({ code: 1, stderr });
+    for (const flags of [['--skip-strong'], ['--database', '0']])
+      expect(await warm(from(), '--prefix', 'a:s', ...flags)).toMatchObject({ code: 0 });
+  });
+
   it('copies a prefix with its tags and TTLs', async () => {
     const result = await warm(from(), '--prefix', 'b:', '--rate', '100');
     expect(result).toMatchObject({ code: 0, stdout: 'copied 4 keys\n' });

@@ -1,6 +1,6 @@
 /** `orlop export`: copies the keys to a running Redis, with their TTLs. */
 import { DATABASE_NUMBERS, isDatabase } from '../../base/databases.js';
-import { InputError, messageOf } from '../../base/errors.js';
+import { InputError } from '../../base/errors.js';
 import { sumOf } from '../../base/sum.js';
 import { ForbiddenError } from '../../protocol/errors.js';
 import { literalPrefixOf, MAX_PATTERN_BYTES } from '../../protocol/resp/glob.js';
@@ -19,8 +19,8 @@ import { matchingNames, SampleComparison } from '../import/sampleComparison.js';
 import { SourceScan } from '../import/sourceScan.js';
 import { printSummary } from '../import/summary.js';
 import { ItemReader } from '../itemReader.js';
+import { strongKeysLeft } from '../strongKeysLeft.js';
 import { unreadableKeys } from '../unreadableKeys.js';
-import { withClient } from '../withClient.js';
 import { type CopyFlags, copyOptions, redisOptions } from './import.js';
 
 interface ExportFlags extends CopyFlags {
@@ -86,20 +86,6 @@ async function plan(shell: Shell<ExportFlags>, redis: SourceScan, routes: readon
   return { routes: used, forbidden };
 }
 
-/** Never rejects: a shard without a majority must not prevent the export of the other keys. */
-async function strongKeysLeft(shell: Shell<ExportFlags>): Promise<string[]> {
-  const note = 'strong keys are not exported';
-  const omissions: string[] = [];
-  await withClient(shell, async ({ strong }) => {
-    const { done } = await strong.scanBytes({ match: shell.flags.match }).next();
-    if (!done) omissions.push(`${note}, and there are some; "orlop strong scan" lists them`);
-  }).catch((error) => {
-    if (!(error instanceof ForbiddenError))
-      omissions.push(`${note}, and the check for any has failed: ${messageOf(error)}`);
-  });
-  return omissions;
-}
-
 /** The keys that the flags select, and that the export has not even seen. */
 async function unseenKeys(shell: Shell<ExportFlags>, selected: Route[], forbidden: number[]) {
   const databases = selected.map(({ from }) => from);
@@ -109,7 +95,12 @@ async function unseenKeys(shell: Shell<ExportFlags>, selected: Route[], forbidde
   if (omissions.length === 0 && forbidden.length > 0)
     omissions.push(`the Orlop user may not list the databases ${forbidden.join(', ')}`);
   // Strong keys belong to no database.
-  return selected.length === 1 ? omissions : [...omissions, ...(await strongKeysLeft(shell))];
+  if (selected.length === 1) return omissions;
+  const { match } = shell.flags;
+  return [
+    ...omissions,
+    ...(await strongKeysLeft(shell, { match }, 'strong keys are not exported')),
+  ];
 }
 
 async function evictionsOf(redis: SourceScan): Promise<number> {

@@ -17,6 +17,7 @@ import { createProgressBar } from '../import/progressBar.js';
 import { printSummary } from '../import/summary.js';
 import { parseCount } from '../numbers.js';
 import { RawClient } from '../rawClient.js';
+import { strongKeysLeft } from '../strongKeysLeft.js';
 import { unreadableKeys } from '../unreadableKeys.js';
 import { backupSource, bulkSource, clusterSource, type Source } from '../warm/sources.js';
 import { isLoss, Warmer } from '../warm/warmer.js';
@@ -26,6 +27,7 @@ interface WarmFlags extends ConnectionFlags {
   readonly from: string;
   readonly prefix?: string;
   readonly rate?: string;
+  readonly skipStrong?: boolean;
   readonly fromTokenFile?: string;
   readonly fromTlsCa?: string;
   readonly fromTlsCert?: string;
@@ -39,15 +41,19 @@ Examples:
   orlop warm --from cache.orlop.gz --prefix product: --rate 5000
 
 Keys that the target has are kept, so an interrupted run can be repeated. A key or tag that was
-deleted only on the target comes back, so run this before the target gets traffic. Strong keys are
-left out. The exit code is 1 if a key could not be copied, or if the target has evicted keys.`;
+deleted only on the target comes back, so run this before the target gets traffic. The exit code is
+1 if a key could not be copied, or if the target has evicted keys. Strong keys are never copied;
+for 0, leave them out with --skip-strong, --database or --prefix.`;
 
 const MAX_RATE = 100_000_000;
+const STRONG_NOTE = 'strong keys are not copied (use "orlop restore", or add --skip-strong)';
 
 async function openSource(shell: Shell<WarmFlags>): Promise<Source> {
   const { flags } = shell;
   const { from, prefix = '', fromTokenFile, timeout } = flags;
   const databases = flags.database === undefined ? DATABASE_NUMBERS : [flags.database];
+  // Strong keys belong to no database.
+  const selectsStrong = flags.database === undefined && !flags.skipStrong;
   if (from.includes('://')) {
     const sourceFlags: ConnectionFlags = {
       url: from,
@@ -62,12 +68,18 @@ async function openSource(shell: Shell<WarmFlags>): Promise<Source> {
     const byKey = clusterSource(resolveConnection(sourceShell), prefix, databases);
     // A backup has all keys, and one that is read slowly keeps other backups from starting.
     const isBulk = prefix === '' && flags.database === undefined && flags.rate === undefined;
-    const omissions = () => unreadableKeys(sourceShell, databases, prefix, '--prefix');
+    const omissions = async () => [
+      ...(await unreadableKeys(sourceShell, databases, prefix, '--prefix')),
+      ...(selectsStrong ? await strongKeysLeft(sourceShell, { prefix }, STRONG_NOTE) : []),
+    ];
     return { ...(isBulk ? bulkSource(sourceShell, byKey) : byKey), omissions };
   }
   if (!(await isFile(from).catch(() => false)))
     throw new InputError('--from must be a backup file, or a URL such as orlop://HOST:7700');
-  return backupSource({ file: from, keys: loadDataKeys(flags), shell }, prefix, databases);
+  const backup = { file: from, keys: loadDataKeys(flags), shell };
+  const { strongKeys, ...source } = await backupSource(backup, prefix, databases);
+  if (!selectsStrong || strongKeys === 0) return source;
+  return { ...source, omissions: async () => [`${STRONG_NOTE}, and there are ${strongKeys}`] };
 }
 
 async function warm(shell: Shell<WarmFlags>): Promise<void> {
@@ -106,6 +118,7 @@ export function define(command: CliCommand): void {
     .requiredOption('--from <source>', 'a backup file, or the URL of a node, with its scheme')
     .option('--prefix <prefix>', 'copy only the keys with this prefix, and their tags')
     .option('--rate <keys>', 'the most keys per second; by default there is no limit')
+    .option('--skip-strong', 'accept that strong keys are left out')
     .option('--from-token-file <file>', 'file containing the auth token of the source')
     .option('--from-tls-ca <file>', "PEM file with the source's authorities")
     .option('--from-tls-cert <file>', 'PEM file with a client certificate for the source')

@@ -1,6 +1,6 @@
 /** The sources of `orlop warm`: a running cluster, or a backup. */
 
-import { databaseOf, nameOf, storedKey } from '../../base/databases.js';
+import { databaseOf, storedKey } from '../../base/databases.js';
 import { rethrowTagError } from '../../client/caching/tags.js';
 import { BackupReader } from '../../persistence/backup/backupReader.js';
 import type { RecordCursor } from '../../persistence/format/record.js';
@@ -9,6 +9,7 @@ import { OrlopError } from '../../protocol/errors.js';
 import { decodeTaggedEntry, TAG_KEY_PREFIX } from '../../protocol/taggedEntry.js';
 import { textBytes, toLatin1 } from '../../protocol/text.js';
 import { TYPE_TAGGED } from '../../protocol/wire.js';
+import { restoreSelection } from '../../server/backup/restoreSelection.js';
 import { type BackupFile, readBackup } from '../backup/readBackup.js';
 import { requestBackup } from '../backup/requestBackup.js';
 import type { ClientShell, ConnectionOptions } from '../connectionFlags.js';
@@ -131,11 +132,10 @@ export async function backupSource(
   backup: BackupFile,
   prefix: string,
   databases: readonly number[],
-): Promise<Source> {
-  const prefixBytes = Buffer.from(prefix);
+): Promise<Source & { readonly strongKeys: number }> {
+  const isSelected = restoreSelection(undefined, prefix) ?? (() => true);
   const hasPrefix = (record: RecordCursor): boolean =>
-    databases.includes(databaseOf(record.key())) &&
-    prefixBytes.equals(nameOf(record.key()).subarray(0, prefixBytes.length));
+    databases.includes(databaseOf(record.key())) && isSelected(record);
   const tagKeys = new Set<string>();
   /** By key, the number of removes to come. Each undoes the records before it. */
   const removes = new Map<string, number>();
@@ -144,7 +144,9 @@ export async function backupSource(
     removes.set(key, (removes.get(key) ?? 0) + count);
   };
   let count = 0;
+  let strongKeys = 0;
   await readBackup(backup, (record) => {
+    if (record.kind === 'strongPut' && isSelected(record)) strongKeys++;
     if (record.kind === 'remove') addRemoves(record, 1);
     if (record.kind !== 'put' || !hasPrefix(record)) return;
     count++;
@@ -154,6 +156,7 @@ export async function backupSource(
   const isWanted = (record: RecordCursor): boolean =>
     hasPrefix(record) || (tagKeys.size > 0 && tagKeys.has(toLatin1(record.key())));
   return {
+    strongKeys,
     count: async () => count + tagKeys.size,
     async read(onItems) {
       const items: Item[] = [];
