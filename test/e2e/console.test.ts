@@ -600,6 +600,11 @@ it('lists, edits and deletes strong keys', async () => {
   await tab.act('Edit', { Value: '{"checkout":false}' });
   const edited = { value: { checkout: false }, ttlMs: expect.any(Number) };
   await expect.poll(() => client.strong.getWithMeta('config:flags'), WAIT).toMatchObject(edited);
+  await client.strong.set('config:flags', { id: 2n ** 63n - 1n });
+  await tab.page.reload();
+  await tab.see('9223372036854775807');
+  await tab.act('Edit', { Value: '81 a2 69 64 d3 7f ff ff ff ff ff ff fe' });
+  expect(await client.strong.get('config:flags')).toEqual({ id: 2n ** 63n - 2n });
   await tab.page.getByLabel('Prefix or pattern').fill('*:next');
   await tab.button('Search').click();
   await expect

@@ -11,7 +11,7 @@ import { Choice, Field, textOf } from '../ui/form.tsx';
 import { Notice } from '../ui/states.tsx';
 import { BytesField, draftIn } from './bytesField.tsx';
 import { ElementFields, elementOf } from './elementActions.tsx';
-import { FORMATS, type Format } from './encoding.js';
+import { FORMATS } from './encoding.js';
 import {
   type Address,
   collectionTypeOf,
@@ -128,14 +128,25 @@ interface ItemActionProps {
   readonly onDeleted: () => void;
 }
 
-export function EditFields(props: { value: Uint8Array; format: Format; isMessagePack: boolean }) {
+export function EditFields(
+  props: Pick<Item, 'value' | 'format' | 'packed'> & { isMessagePack: boolean },
+) {
+  if (props.packed)
+    return (
+      <>
+        <BytesField {...VALUE_FIELD} initial={props.packed} initialFormat="Hex" />
+        <p>
+          This MessagePack value is edited in hex, because JSON would change some of its types, such
+          as big integers, dates or bytes. The key keeps its encoding and its expiry.
+        </p>
+      </>
+    );
   return (
     <>
       <BytesField {...VALUE_FIELD} initial={props.value} initialFormat={props.format} />
       {props.isMessagePack ? (
         <Notice tone="warn">
-          Saving changes the encoding from MessagePack to JSON: dates, maps, bytes and big integers
-          lose their types, and NaN and Infinity become null.
+          Saving changes the encoding from MessagePack to JSON. Orlop's client reads both.
         </Notice>
       ) : (
         <p>The key keeps its encoding and its expiry.</p>

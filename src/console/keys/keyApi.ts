@@ -13,6 +13,7 @@ import type {
   KeyMeta,
   PendingPage,
 } from '../../protocol/http/diagnostics.js';
+import { hasOnlyJsonTypes } from '../../protocol/messagePackTokens.js';
 import { ApiError, postOptions, type RequestOptions, request, requestJson } from '../api/http.js';
 import {
   bytesOf,
@@ -34,6 +35,7 @@ export const PAGE_ELEMENTS = 25;
 /** Looking at a key must change neither the hit ratio nor the order of eviction. */
 const INSPECT = { inspect: 'true' };
 
+const MESSAGE_PACK = 'application/vnd.msgpack';
 const CONTENT_TYPES: Readonly<Record<Format, string>> = {
   Text: 'text/plain',
   JSON: 'application/json',
@@ -67,6 +69,8 @@ export interface Item extends KeyMeta, Address {
   readonly format: Format;
   /** An edit keeps it, so that clients read the same encoding and type name as before. */
   readonly contentType?: string | undefined;
+  /** The stored bytes, if `value` is their JSON form and lacks some of their types. */
+  readonly packed?: Uint8Array | undefined;
   /** The read-your-writes token that the item was read with. */
   readonly session?: string | undefined;
 }
@@ -185,6 +189,23 @@ async function readContent({ body }: Response) {
 }
 
 /**
+ * The bytes of a MessagePack value, unless JSON keeps all its types. They may be newer than what
+ * the caller has read before, but an edit then fails on the version.
+ */
+export async function readPacked(
+  url: string,
+  options: RequestOptions,
+): Promise<Uint8Array | undefined> {
+  const headers = { ...options.headers, accept: MESSAGE_PACK };
+  const bytes = new Uint8Array(await (await request(url, { ...options, headers })).arrayBuffer());
+  return hasOnlyJsonTypes(bytes) ? undefined : bytes;
+}
+
+/** The content type with which an edit of an item is saved. */
+export const savedTypeOf = (item: Pick<Item, 'packed' | 'contentType'>): string | undefined =>
+  item.packed ? MESSAGE_PACK : item.contentType;
+
+/**
  * Null if the key does not exist. `session` is the read-your-writes token of a write. The value of
  * `previous` is not loaded again while it is current.
  */
@@ -200,15 +221,18 @@ export async function readItem(
     if (collectionTypeOf(meta) !== undefined) return { ...meta, ...NO_VALUE, ...at, session };
     const isSiblings = meta.type === 'siblings';
     if (previous?.version === meta.version && !isSiblings) return { ...previous, ...meta };
-    const response = await request(urlOf(isSiblings ? 'siblings' : 'keys', at, INSPECT), options);
+    const url = urlOf(isSiblings ? 'siblings' : 'keys', at, INSPECT);
+    const response = await request(url, options);
     const type = response.headers.get('content-type') ?? '';
     const content = await readContent(response);
+    const isConverted = meta.type === 'msgpack' && !content.isTruncated;
     return {
       ...meta,
       ...content,
       ...at,
       format: formatOf(type, content),
       contentType: type,
+      packed: isConverted ? await readPacked(url, options) : undefined,
       version: versionOf(response, meta),
     };
   } catch (error) {
@@ -247,6 +271,8 @@ export function putOptions(
   condition: Record<string, string>,
   type = CONTENT_TYPES[draft.format],
 ): RequestOptions {
+  if (type === MESSAGE_PACK && draft.format !== 'Hex')
+    throw new Error('The value is stored as MessagePack, so it must be written in hex.');
   const body = bytesOf(draft);
   const isJson = type.startsWith(CONTENT_TYPES.JSON);
   if (isJson || type.startsWith(CONTENT_TYPES.Text)) {
@@ -269,7 +295,7 @@ export function createItem(at: Address, draft: Draft, ttl: string): Promise<stri
 }
 
 export function updateItem(item: Item, draft: Draft): Promise<string> {
-  return write(withTtl(item, 'keep'), putOptions(draft, ifUnchanged(item), item.contentType));
+  return write(withTtl(item, 'keep'), putOptions(draft, ifUnchanged(item), savedTypeOf(item)));
 }
 
 /** `ttl` is a duration, or `never`. */

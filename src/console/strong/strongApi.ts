@@ -2,7 +2,15 @@
 import type { JsonKey, StrongKeyPage } from '../../protocol/http/diagnostics.js';
 import { ApiError, request } from '../api/http.js';
 import { addressProblem, type Draft, type Format } from '../keys/encoding.js';
-import { formatOf, IF_ABSENT, ifUnchanged, putOptions, requestWrite } from '../keys/keyApi.js';
+import {
+  formatOf,
+  IF_ABSENT,
+  ifUnchanged,
+  putOptions,
+  readPacked,
+  requestWrite,
+  savedTypeOf,
+} from '../keys/keyApi.js';
 
 export const KEYS_PATH = '/v1/strong/keys';
 export const LOCKS_PATH = '/v1/strong/locks';
@@ -15,6 +23,7 @@ export interface StrongItem {
   readonly value: Uint8Array;
   readonly format: Format;
   readonly isMessagePack: boolean;
+  readonly packed: Uint8Array | undefined;
   readonly contentType: string;
   readonly version: string;
   readonly ttlMs: number | undefined;
@@ -41,12 +50,14 @@ export async function readItem(listed: JsonKey, signal: AbortSignal): Promise<St
     const { headers } = response;
     const value = new Uint8Array(await response.arrayBuffer());
     const contentType = headers.get('content-type') ?? '';
+    // Only for MessagePack does the representation depend on the request.
+    const isMessagePack = /(^|[ ,])accept(,|$)/i.test(headers.get('vary') ?? '');
     return {
       key: listed.key,
       value,
       format: formatOf(contentType, { value, isTruncated: false }),
-      // Only for MessagePack does the representation depend on the request.
-      isMessagePack: /(^|[ ,])accept(,|$)/i.test(headers.get('vary') ?? ''),
+      isMessagePack,
+      packed: isMessagePack ? await readPacked(urlOf(listed), { signal }) : undefined,
       contentType,
       version: /\d+/.exec(headers.get('etag') ?? '')?.[0] ?? '',
       ttlMs: Number(headers.get('orlop-ttl-ms')) || undefined,
@@ -64,7 +75,7 @@ export function createItem(key: string, text: string, ttl: string): Promise<Resp
 }
 
 export function updateItem(item: StrongItem, draft: Draft): Promise<Response> {
-  const options = putOptions(draft, ifUnchanged(item), item.contentType);
+  const options = putOptions(draft, ifUnchanged(item), savedTypeOf(item));
   return requestWrite(`${urlOf(item)}?ttl=keep`, options);
 }
 

@@ -4,6 +4,14 @@
  */
 import { asBuffer } from '../../base/asBuffer.js';
 import { COST, chargeObjects, chargeWork } from '../../base/workBudget.js';
+import {
+  endOf,
+  isArray,
+  isBetween,
+  isExtension,
+  isString,
+  lengthBytesOf,
+} from '../../protocol/messagePackTokens.js';
 import { MAX_VALUE_DEPTH } from '../../protocol/valueValidation.js';
 import { chargeTree, scanCost, shapeOf } from '../operations/jsonShape.js';
 
@@ -22,34 +30,6 @@ const EXTENSION = {
 const COMPILE_COST = 100;
 /** Printing a bigint takes up to quadratic time. This is for the square of its bytes. */
 const BIGINT_COST = 0.0005;
-
-const FIRST_SIZED = 0xc4;
-/** From `FIRST_SIZED` to 0xdf: the bytes after the first that hold a length, and the fixed ones. */
-const LENGTH_BYTES = [1, 2, 4, 1, 2, 4, ...new Array<number>(15).fill(0), 1, 2, 4, 0, 0, 0, 0];
-const FIXED_BYTES = [
-  ...[0, 0, 0, 1, 1, 1], // bin and ext
-  ...[4, 8, 1, 2, 4, 8, 1, 2, 4, 8], // numbers
-  ...[2, 3, 5, 9, 17], // fixext
-  ...[0, 0, 0, 2, 4, 2, 4], // str, array and map
-];
-
-const isBetween = (byte: number, low: number, high: number): boolean => byte >= low && byte <= high;
-const isArray = (first: number): boolean =>
-  isBetween(first, 0x90, 0x9f) || isBetween(first, 0xdc, 0xdd);
-const isString = (first: number): boolean =>
-  isBetween(first, 0xa0, 0xbf) || isBetween(first, 0xd9, 0xdb);
-
-/** The end of the token at `at`. The elements of an array or a map are tokens of their own. */
-function endOf(bytes: Buffer, at: number): number {
-  const first = bytes[at] as number;
-  if (isBetween(first, 0xa0, 0xbf)) return at + 1 + (first & 0x1f);
-  if (!isBetween(first, FIRST_SIZED, 0xdf)) return at + 1;
-  const lengthBytes = LENGTH_BYTES[first - FIRST_SIZED] as number;
-  const end = at + 1 + lengthBytes + (FIXED_BYTES[first - FIRST_SIZED] as number);
-  return lengthBytes === 0 || end > bytes.length
-    ? end
-    : end + bytes.readUIntBE(at + 1, lengthBytes);
-}
 
 /** The type is at `typeAt`. Some extensions take the value at `end` as their content. */
 function chargeExtension(bytes: Buffer, typeAt: number, end: number): boolean {
@@ -87,8 +67,8 @@ export function chargeConversion(value: Uint8Array): boolean {
     const isScalar = first < 0x40 || first >= 0xe0 || isBetween(first, 0xca, 0xd3);
     chargeObjects(isScalar ? 1 / 4 : 1);
     chargeWork(COST.number);
-    if (!isBetween(first, 0xc7, 0xc9) && !isBetween(first, 0xd4, 0xd8)) continue;
-    const typeAt = at + 1 + (LENGTH_BYTES[first - FIRST_SIZED] as number);
+    if (!isExtension(first)) continue;
+    const typeAt = at + 1 + lengthBytesOf(first);
     if (!chargeExtension(bytes, typeAt, end)) return false;
   }
   return true;
