@@ -16,7 +16,8 @@
  * Strong keys always get new versions, because versions are fencing tokens and must only grow. They
  * replace an existing key only with `overwritesStrong`, since a counter would move back. A key with
  * a TTL never does: it may be a lock, and its old lease would free the lock while the current
- * holder still counts on it.
+ * holder still counts on it. A counter that is missing is only read, unless `restoresCounters` is
+ * set, because it would repeat the numbers that it has issued since the backup.
  *
  * A restore is idempotent, so one that has failed is finished by sending the whole backup again.
  */
@@ -63,7 +64,7 @@ import {
 import { BACKUP } from '../../security/principal.js';
 import { forwardMerges, type MergeForwardingDeps } from './mergeForwarding.js';
 import { FRAME_BYTES, type RestoreBuffers } from './restoreBuffers.js';
-import { isItem } from './restoreSelection.js';
+import { isCounter, isItem } from './restoreSelection.js';
 import type { FlowControl } from './streams.js';
 import { STRONG_DEADLINE_MS } from './strongShards.js';
 
@@ -106,6 +107,8 @@ interface Batch {
   readonly preparations: Set<number>;
   /** By the id of a read that precedes the write of a strong key: the backup's value. */
   readonly strongValues: Map<number, Uint8Array>;
+  /** The ids of the reads that take the place of a counter's write. */
+  readonly counterReads: Set<number>;
 }
 
 export interface RestoreFailure {
@@ -119,6 +122,7 @@ export interface RestoreDeps extends Runtime {
   /** Absent if this node is the whole cluster. */
   readonly peers?: MergeForwardingDeps | undefined;
   readonly overwritesStrong?: boolean;
+  readonly restoresCounters?: boolean;
   /** Whether this node has a data log and keeps no tombstones. */
   readonly forgetsDeletes?: boolean;
   /** Selects the items that were asked for. */
@@ -164,6 +168,7 @@ export class Restore extends Session {
   #unselected = 0;
   #strongRestored = 0;
   #strongKept = 0;
+  #countersRefused = 0;
   /** Final statuses by request id. Counted at the end of the frame, unless they are retried. */
   readonly #outcomes = new Map<number, number>();
 
@@ -224,7 +229,7 @@ export class Restore extends Session {
   }
 
   #add(record: RecordCursor): void {
-    const { merge, clock, isSelected, isOwn, overwritesStrong } = this.#deps;
+    const { merge, clock, isSelected, isOwn, overwritesStrong, restoresCounters } = this.#deps;
     const isRemove = record.kind === 'remove';
     const items = Number(isItem(record));
     if (isSelected?.(record) === false) {
@@ -254,8 +259,11 @@ export class Restore extends Session {
     this.#prepare(record);
     const { writer, requests: id } = this.#next;
     const at = writer.at;
+    const isOnlyRead = isStrong && !restoresCounters && isCounter(record);
     const request = isStrong
-      ? strongRequest(id, record, merge || !overwritesStrong, nowMs)
+      ? isOnlyRead
+        ? strongRead(id, record)
+        : strongRequest(id, record, merge || !overwritesStrong, nowMs)
       : isRemove
         ? removeRequest(id, record, merge, nowMs)
         : cacheRequest(id, record, merge);
@@ -268,6 +276,7 @@ export class Restore extends Session {
       this.#counts.refused += items;
       return;
     }
+    if (isOnlyRead) this.#next.counterReads.add(id);
     this.#next.requests++;
     this.#next.isEarlyPart = record.kind === 'part';
     if (isAlone || writer.at >= FRAME_BYTES) this.#finishFrame();
@@ -282,8 +291,7 @@ export class Restore extends Session {
     const batch = this.#next;
     const id = batch.requests;
     if (batch.isStrong && !merge && !overwritesStrong && record.expiryMs === 0) {
-      const read = { id, opcode: OP_GET, namespace: NAMESPACE_STRONG, key: record.key() };
-      encodeRequest(batch.writer, { ...read, deadlineMs: STRONG_DEADLINE_MS });
+      encodeRequest(batch.writer, strongRead(id, record));
       batch.strongValues.set(id, copyBytes(record.value()));
     } else if (!batch.isStrong && merge && forgetsDeletes && startsValue(record)) {
       const flags = FLAG_VERSION | FLAG_IF_ABSENT;
@@ -322,6 +330,7 @@ export class Restore extends Session {
       isStrong: false,
       preparations: new Set(),
       strongValues: new Map(),
+      counterReads: new Set(),
     };
   }
 
@@ -359,6 +368,7 @@ export class Restore extends Session {
       ...(this.#deps.isSelected && { unselected: this.#unselected }),
       ...(this.#strongRestored > 0 && { strong_restored: this.#strongRestored }),
       ...(this.#strongKept > 0 && { strong_kept: this.#strongKept }),
+      ...(this.#countersRefused > 0 && { counters_refused: this.#countersRefused }),
     });
   }
 
@@ -437,12 +447,17 @@ export class Restore extends Session {
     const { isEarlyPart, isRemove, isStrong, preparations, strongValues } = this.#frame ?? {};
     if (isEarlyPart || preparations?.has(id) || (isRemove && REMOVED.includes(status))) return;
     const differs = strongValues?.has(id - 1) && this.#outcomes.get(id - 1) !== STATUS.OK;
-    if (status === STATUS.OK) {
+    const isCounterRead = this.#frame?.counterReads.has(id);
+    if (status === (isCounterRead ? STATUS.OK : STATUS.EXISTS)) {
+      if (differs) this.#strongKept++;
+      else this.#counts.older++;
+    } else if (status === STATUS.OK) {
       this.#counts.restored++;
       if (isStrong) this.#strongRestored++;
-    } else if (status === STATUS.EXISTS && differs) this.#strongKept++;
-    else if (status === STATUS.EXISTS) this.#counts.older++;
-    else this.#counts.refused++;
+    } else {
+      this.#counts.refused++;
+      if (isCounterRead) this.#countersRefused++;
+    }
   }
 
   override overflow(): void {
@@ -488,6 +503,11 @@ function removeRequest(id: number, record: RecordCursor, merge: boolean, nowMs: 
     key,
     ...fields,
   };
+}
+
+function strongRead(id: number, record: RecordCursor): Request {
+  const fields = { namespace: NAMESPACE_STRONG, deadlineMs: STRONG_DEADLINE_MS };
+  return { id, opcode: OP_GET, key: record.key(), ...fields };
 }
 
 function strongRequest(id: number, record: RecordCursor, keeps: boolean, nowMs: number): Request {
