@@ -20,6 +20,7 @@ const FOUND_EARLY = [
   'acknowledged-early',
   'acknowledged-on-behind',
   'renewal-not-compacted',
+  'nothing-forgotten',
   'dot-by-node-name',
   'lower-epoch-accepted',
   'stale-reads',

@@ -337,6 +337,20 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
     replace: 'true',
     description: 'a replica that cannot apply an edit does not get the whole value',
   },
+  'nothing-forgotten': {
+    scenario: 'replaced',
+    file: 'src/cluster/repair/forgetting.js',
+    find: 'gap.untilMs <= gap.fromMs',
+    replace: 'true',
+    description: 'a node keeps the keys whose newer writes were lost and evicted',
+  },
+  'watermark-lost-in-compaction': {
+    scenario: 'replaced',
+    file: 'src/persistence/wal/manifestEdit.js',
+    find: 'evicted > 0n',
+    replace: 'false',
+    description: 'a restarted node takes back a value whose successor it had evicted',
+  },
   'lost-hint': {
     scenario: 'replication',
     file: 'src/cluster/replication/hints/hintBuffer.js',

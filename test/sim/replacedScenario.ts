@@ -7,8 +7,10 @@
  * A fault waits until the last write has left its node, and a node that is cut off has no readers.
  */
 import { type Random, seededRandom } from '../../src/base/random.js';
+import { requestFrame } from '../../src/protocol/request.js';
+import { ResponseReader } from '../../src/protocol/responseReader.js';
 import { STATUS } from '../../src/protocol/status.js';
-import { LEVEL_DEFAULT, LEVEL_QUORUM, OP_GET } from '../../src/protocol/wire.js';
+import { LEVEL_DEFAULT, LEVEL_QUORUM, OP_CLEAR, OP_GET } from '../../src/protocol/wire.js';
 import { pick, QueueViolation, QueueWorkload } from '../support/queue/queueWorkload.js';
 import type { Command, Queue } from '../support/queue/transactions.js';
 import { KeyModel } from '../support/replacedValues.js';
@@ -97,6 +99,16 @@ class ReplacedScenario {
       if (!(replies[n] instanceof Error)) onAcknowledged(this.world.nowMs);
   }
 
+  async #clear(): Promise<void> {
+    let status: number | undefined;
+    const via = this.#cluster.node(pick(this.#random, this.#cluster.listening));
+    via.send({ opcode: OP_CLEAR }, (response) => {
+      status = response.status;
+    });
+    await this.#workload.waitWhile(() => (status === undefined ? 'a clear is open' : undefined));
+    if (status === STATUS.OK) for (const { model } of this.#keys) model.end(this.world.nowMs);
+  }
+
   async #flood(): Promise<void> {
     for (let sent = 0; sent < PAGES.count; sent += 10) {
       const page = (n: number): Command => ['SET', `{${n % TAGS}}${this.#written++}`, PAGES.value];
@@ -120,11 +132,16 @@ class ReplacedScenario {
         this.#cluster.call(via, CACHE, [['GET', name]], onReply);
         continue;
       }
-      this.#cluster
-        .node(via)
-        .send({ opcode: OP_GET, key: Buffer.from(name), level }, (response) => {
-          check(response.status === STATUS.OK ? `${Buffer.from(response.body())}` : undefined);
-        });
+      const onResponses = (responses: Uint8Array): void => {
+        const response = new ResponseReader();
+        response.reset(responses);
+        response.next();
+        check(response.status === STATUS.OK ? `${Buffer.from(response.body())}` : undefined);
+        connection.close();
+      };
+      const connection = this.#cluster.node(via).connect(onResponses, true);
+      const request = requestFrame({ id: 0, opcode: OP_GET, key: Buffer.from(name), level });
+      this.world.host(via).timers.soon(() => connection.receive(request));
     }
   }
 
@@ -167,6 +184,7 @@ class ReplacedScenario {
     else await this.#stop([away], fault === 'kill' ? 'SIGKILL' : 'SIGTERM');
     await cluster.sleep(FAILOVER_MS);
     await this.#write();
+    if (this.#random.below(8) === 0) await this.#clear();
     if (this.#random.below(2) === 0) await this.#write();
     await this.#flood();
     if (this.#random.below(2) === 0) for (const id of others) await cluster.compact(id);

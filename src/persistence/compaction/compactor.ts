@@ -370,7 +370,14 @@ export class Compactor {
     const done =
       damage === undefined &&
       !stopped &&
-      (await log.install({ dropped, added, before, floor: maxVersion, ...sizes }));
+      (await log.install({
+        dropped,
+        added,
+        before,
+        floor: maxVersion,
+        evicted: this.#evictedUpTo(maxVersion),
+        ...sizes,
+      }));
     const needsRelocation = done && added !== undefined && this.#deps.tierBytes !== undefined;
     if (needsRelocation) await jobs.relocate({ ...shared, file: number });
     const obsolete = [...(done ? dropped : []), ...(this.#mayBeListed(number) ? [] : [number])];
@@ -421,5 +428,16 @@ export class Compactor {
     const { random, clock } = this.#deps;
     const salt = random.bytes(SALT_BYTES);
     return { purpose, number, node, salt, createdMs: clock.nowMs() };
+  }
+
+  /**
+   * The highest version that the store has evicted, but at most `limit`. Cleanup and old tombstones
+   * raise the watermarks too, but give no reason to distrust a peer's keys after a restart.
+   */
+  #evictedUpTo(limit: bigint): bigint {
+    const { store } = this.#deps;
+    const { policy, chain, forced } = store.stats().evicted;
+    const highest = policy + chain + forced > 0 ? store.highestEvictedVersion : 0n;
+    return highest < limit ? highest : limit;
   }
 }

@@ -45,6 +45,11 @@ export interface Manifest {
   readonly next: number;
   /** The highest version in any file removed from the log. */
   readonly floor: bigint;
+  /**
+   * The highest version of an evicted item whose record compaction may have dropped. It keeps the
+   * eviction watermarks over a restart. A release that does not know the field ignores it.
+   */
+  readonly evicted?: bigint | undefined;
   /** Oldest first. */
   readonly files: readonly ManifestFile[];
   /** The machine's boot id, if writes to the active file are acknowledged before their sync. */
@@ -63,7 +68,8 @@ export function emptyManifest(random: Random): Manifest {
   return { node: random.bytes(NODE_ID_BYTES), next: 1, floor: 0n, files: [] };
 }
 
-export function encodeManifest({ node, next, floor, files, boot, loss }: Manifest): string {
+export function encodeManifest(manifest: Manifest): string {
+  const { node, next, floor, evicted, files, boot, loss } = manifest;
   const nodeText = Buffer.from(node).toString('hex');
   const listed = files.map(({ number, end, footer }) => ({
     number,
@@ -76,6 +82,7 @@ export function encodeManifest({ node, next, floor, files, boot, loss }: Manifes
     node: nodeText,
     next,
     floor: floorText,
+    evicted: evicted?.toString(),
     files: listed,
     boot,
     loss,
@@ -93,11 +100,12 @@ export function decodeManifest(text: string, path = MANIFEST): Manifest | string
   if (line === undefined) return 'the manifest is truncated or malformed';
   if (checksumHex(line) !== sum) return 'the manifest checksum does not match';
   const fields = JSON.parse(line) as Record<string, unknown>;
-  const { format, node, next, floor = '0', files, boot, loss } = fields;
+  const { format, node, next, floor = '0', evicted, files, boot, loss } = fields;
   if (format !== FORMAT) throw new UnsupportedFormatError(path, `format ${format}`);
   if (typeof node !== 'string' || !NODE_ID_PATTERN.test(node))
     return 'the manifest has an invalid node id';
-  if (!/^\d{1,20}$/.test(String(floor))) return 'the manifest has an invalid version floor';
+  if (![floor, evicted ?? 0].every((it) => /^\d{1,20}$/.test(String(it))))
+    return 'the manifest has an invalid version floor';
   if (!isPositiveInteger(next) || !Array.isArray(files))
     return 'the manifest has an invalid file list';
   const listed = files.map((file) => decodeFileEntry(file, next));
@@ -107,6 +115,7 @@ export function decodeManifest(text: string, path = MANIFEST): Manifest | string
     node: bytes,
     next,
     floor: BigInt(String(floor)),
+    ...(evicted !== undefined && { evicted: BigInt(String(evicted)) }),
     files: listed,
     ...(boot !== undefined && { boot: String(boot) }),
     ...(loss !== undefined && { loss: loss === 'tail' ? 'tail' : 'damage' }),

@@ -50,7 +50,14 @@
  * store is discarded and recovery restarts with a smaller budget.
  */
 
-import { ALL_DATABASES, DATABASES, maskOf, maskOfModes, type Quota } from '../../base/databases.js';
+import {
+  ALL_DATABASES,
+  DATABASES,
+  higherVersion,
+  maskOf,
+  maskOfModes,
+  type Quota,
+} from '../../base/databases.js';
 import { InputError } from '../../base/errors.js';
 import type { Runtime } from '../../base/runtime.js';
 import { formatSize } from '../../base/sizes.js';
@@ -518,15 +525,15 @@ class Attempt {
   }
 
   /**
-   * Also sets the version up to which absent keys count as evicted. It is 0 if memory is not full:
-   * then peers may restore any absent key. A database that was loaded completely lacks only what
-   * compaction has dropped.
+   * Also sets the version up to which absent keys count as evicted. If memory is not full, peers
+   * may restore any absent key above the evicted ones that compaction has dropped. A database that
+   * was loaded completely lacks only what compaction has dropped.
    */
   restoreVersions(): void {
-    const { floor } = this.#deps.opened.manifest;
+    const { floor, evicted = 0n } = this.#deps.opened.manifest;
     const maxVersion = this.#totals.maxVersion > floor ? this.#totals.maxVersion : floor;
     const isFull = this.#knownMs > 0 && (this.#isFullAgain() || !hasSpareMemory(this.store));
-    const known = isFull ? firstVersionAt(this.#knownMs) - 1n : 0n;
+    const known = higherVersion(isFull ? firstVersionAt(this.#knownMs) - 1n : 0n, evicted);
     const watermark = known < maxVersion ? known : maxVersion;
     const byDatabase = Array.from({ length: DATABASES }, (_, database) =>
       (this.#wholeDatabases >> database) & 1 && floor < watermark ? floor : watermark,

@@ -1,4 +1,5 @@
 /** The manifest changes with which the log thread prepares and installs a compaction. */
+import { higherVersion } from '../../base/databases.js';
 import type { Manifest } from '../format/manifest.js';
 
 /** The state of the log after a rotation that was forced for compaction. */
@@ -20,6 +21,8 @@ export interface ManifestEdit {
   readonly before: number;
   /** The highest version in the dropped files. */
   readonly floor: bigint;
+  /** See `Manifest.evicted`. */
+  readonly evicted?: bigint | undefined;
   readonly bytesDropped: number;
   readonly bytesAdded: number;
 }
@@ -30,6 +33,7 @@ export function applyManifestEdit(manifest: Manifest, edit: ManifestEdit): Manif
     if (dropped.includes(file.number)) return [];
     return file.number === before && added !== undefined ? [{ number: added }, file] : [file];
   });
-  const floor = edit.floor > manifest.floor ? edit.floor : manifest.floor;
-  return { ...manifest, floor, files };
+  const floor = higherVersion(edit.floor, manifest.floor);
+  const evicted = higherVersion(edit.evicted ?? 0n, manifest.evicted ?? 0n);
+  return { ...manifest, floor, files, ...(evicted > 0n && { evicted }) };
 }
