@@ -16,6 +16,24 @@ const ADDED_ITEM_BYTES = 32;
 const NO_WALL_CLOCK = new Uint8Array(8);
 const NO_WAITERS = new Uint8Array(4);
 
+/** The years 2001 to 2286. Neither a request's header nor a log index reads as such a time. */
+const MIN_WALL_MS = 1e12;
+const MAX_WALL_MS = 1e13;
+
+function hasWallClock(data: Uint8Array): boolean {
+  if (data.length < TIME_BYTES + NO_WALL_CLOCK.length) return false;
+  const wallMs = asBuffer(data).readDoubleLE(TIME_BYTES);
+  return wallMs === 0 || (wallMs >= MIN_WALL_MS && wallMs < MAX_WALL_MS);
+}
+
+/** False also if the replicas have neither a command nor a snapshot. */
+export function haveEarlierLayout(replicas: Iterable<SavedReplica>): boolean {
+  const stored = [...replicas]
+    .flatMap(({ state }) => [state.snapshot, ...state.entries])
+    .filter(({ data }) => data.length > 0);
+  return stored.length > 0 && !stored.some(({ data }) => hasWallClock(data));
+}
+
 function upgradeCommand(command: Uint8Array): Uint8Array {
   if (command.length === 0) return command;
   const time = command.subarray(0, TIME_BYTES);

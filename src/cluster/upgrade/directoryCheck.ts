@@ -17,7 +17,19 @@ import { decodeHardState } from '../metadata/hardState.js';
 import { readStateFile, STATE_FILE_NAME, StateFileCorruptError } from '../metadata/stateFile.js';
 import { HINT_FILE } from '../replication/hints/hintFile.js';
 import { CLUSTER_RAFT_FILE } from '../strong/openRaftStorage.js';
-import { readRaftFile } from '../strong/storage.js';
+import { readRaftFile, type SavedReplica } from '../strong/storage.js';
+
+/** The Raft file of a node of 292c80ae that ran without gossip (`firstRelease.ts`). */
+export const STANDALONE_RAFT_FILE = 'standalone.raft';
+
+/** Whether a start on a directory with these files takes the strong keys from that file. */
+export function isRaftStandalone(names: readonly string[]): boolean {
+  return names.includes(STANDALONE_RAFT_FILE) && !names.includes(CLUSTER_RAFT_FILE);
+}
+
+export function readReplicas(device: Device, path: string): Map<number, SavedReplica> {
+  return readRaftFile(readWholeFile(device, path), device.keys ?? NO_KEYS, path);
+}
 
 /** A file besides the data log that a start reads. `problem` says why the start would fail. */
 export interface StateFileReport {
@@ -28,10 +40,9 @@ export interface StateFileReport {
 /** Each reads a file as a start does. A start survives damaged hints, but not a missing key. */
 const STATE_READERS: Readonly<Record<string, (device: Device, folder: string) => unknown>> = {
   [STATE_FILE_NAME]: (device, folder) => decodeHardState(readStateFile(device, folder)),
-  [CLUSTER_RAFT_FILE]: (device, folder) => {
-    const path = join(folder, CLUSTER_RAFT_FILE);
-    return readRaftFile(readWholeFile(device, path), device.keys ?? NO_KEYS, path);
-  },
+  [CLUSTER_RAFT_FILE]: (device, folder) => readReplicas(device, join(folder, CLUSTER_RAFT_FILE)),
+  [STANDALONE_RAFT_FILE]: (device, folder) =>
+    readReplicas(device, join(folder, STANDALONE_RAFT_FILE)),
   [HINT_FILE]: (device, folder) => {
     const path = join(folder, HINT_FILE);
     checkBlockFileKey(readHead(device, path), device.keys ?? NO_KEYS, path);
@@ -74,7 +85,8 @@ export function checkFormats(device: Device, folder: string): void {
 
 /** Reads those of the files besides the data log that exist. */
 export function inspectStateFiles(device: Device, folder: string): StateFileReport[] {
-  const names = device.list(folder);
+  const listed = device.list(folder);
+  const names = listed.filter((name) => name !== STANDALONE_RAFT_FILE || isRaftStandalone(listed));
   const found = Object.entries(STATE_READERS).filter(([name]) => names.includes(name));
   return found.map(([name, read]) => {
     try {

@@ -16,11 +16,12 @@ import { storedKey } from '../../base/databases.js';
 import { InputError } from '../../base/errors.js';
 import type { Runtime } from '../../base/runtime.js';
 import { replaceFile } from '../../persistence/disk/atomicFile.js';
-import { type Device, readWholeFile } from '../../persistence/disk/device.js';
+import { closing, type Device, readFully } from '../../persistence/disk/device.js';
 import { NO_KEYS } from '../../persistence/disk/encryption.js';
-import { VERSION_FILE } from '../../persistence/disk/fileNames.js';
+import { parseFileNumber, VERSION_FILE } from '../../persistence/disk/fileNames.js';
 import { lockFolder } from '../../persistence/disk/lock.js';
 import { recordVersion } from '../../persistence/disk/versionFile.js';
+import { endsWithFirstFooter, FIRST_TAIL_BYTES } from '../../persistence/format/earlierLayouts.js';
 import { prefixLoggedKeys } from '../../persistence/recovery/firstReleaseKeys.js';
 import { openLockedFolder } from '../../persistence/recovery/open.js';
 import { firstRequest } from '../../protocol/requestReader.js';
@@ -31,11 +32,11 @@ import { decodeHardState } from '../metadata/hardState.js';
 import { readStateFile, STATE_FILE_NAME } from '../metadata/stateFile.js';
 import type { StoredHint } from '../replication/hints/hintBuffer.js';
 import { HintFile, readHints } from '../replication/hints/hintFile.js';
-import { upgradeReplica } from '../strong/earlierLayout.js';
+import { haveEarlierLayout, upgradeReplica } from '../strong/earlierLayout.js';
 import { CLUSTER_RAFT_FILE } from '../strong/openRaftStorage.js';
-import { encodeRaftFile, readRaftFile } from '../strong/storage.js';
+import { encodeRaftFile } from '../strong/storage.js';
+import { isRaftStandalone, readReplicas, STANDALONE_RAFT_FILE } from './directoryCheck.js';
 
-const STANDALONE_RAFT_FILE = 'standalone.raft';
 const STAGED_SUFFIX = '.converted';
 
 export interface ConversionDeps extends Pick<Runtime, 'clock' | 'random'> {
@@ -43,14 +44,30 @@ export interface ConversionDeps extends Pick<Runtime, 'clock' | 'random'> {
   readonly isGossipEnabled: boolean;
 }
 
-/** A missing VERSION file is no proof, because it may have been deleted or not yet written. */
+/**
+ * A missing VERSION file is no proof, because it may have been deleted or not yet written. Any of
+ * the other files may be missing too, since the operator is told to delete a corrupt one.
+ */
 function isOfFirstRelease(device: Device, folder: string): boolean {
   const names = device.list(folder);
   if (names.includes(VERSION_FILE)) return false;
-  if (names.includes(STANDALONE_RAFT_FILE)) return true;
-  if (!names.includes(STATE_FILE_NAME)) return false;
-  const { current } = decodeHardState(readStateFile(device, folder));
-  return current !== undefined && membersOf(current).every(({ versions }) => !versions);
+  const saved = names.includes(STATE_FILE_NAME) && decodeHardState(readStateFile(device, folder));
+  if (saved && saved.current) return membersOf(saved.current).every(({ versions }) => !versions);
+  if (names.includes(STANDALONE_RAFT_FILE) || wasStoppedByFirstRelease(device, folder)) return true;
+  if (!names.includes(CLUSTER_RAFT_FILE)) return false;
+  return haveEarlierLayout(readReplicas(device, join(folder, CLUSTER_RAFT_FILE)).values());
+}
+
+/** Every start begins a log file, so the newest one is from the last release that ran. */
+function wasStoppedByFirstRelease(device: Device, folder: string): boolean {
+  const logFiles = device.list(folder).filter((name) => parseFileNumber(name) !== undefined);
+  const newest = logFiles.sort().at(-1);
+  if (newest === undefined) return false;
+  return closing(device.openToRead(join(folder, newest)), (file) => {
+    const tail = new Uint8Array(Math.min(file.size(), FIRST_TAIL_BYTES));
+    readFully(file, tail, 0, tail.length, file.size() - tail.length);
+    return endsWithFirstFooter(tail);
+  });
 }
 
 /** Returns whether the directory needed the conversion. Throws `InputError`. */
@@ -73,15 +90,25 @@ function stagedNames(device: Device, folder: string): string[] {
   return device.list(folder).filter((name) => name.endsWith(STAGED_SUFFIX));
 }
 
+function removeStaged(device: Device, folder: string): void {
+  for (const name of stagedNames(device, folder)) device.remove(join(folder, name));
+}
+
 function stage(deps: ConversionDeps, folder: string): void {
   const { device } = deps;
-  for (const name of stagedNames(device, folder)) device.remove(join(folder, name));
+  removeStaged(device, folder);
   // Every file is replaced by a rename, so this device stages whatever its writers replace.
   const rename = (from: string, to: string): void => device.rename(from, to + STAGED_SUFFIX);
   const staging = { ...deps, device: { ...device, rename } };
-  convertRaftFile(staging, folder);
-  convertHints(staging, folder);
-  prefixLoggedKeys(staging, folder, openLockedFolder(deps, folder).manifest);
+  try {
+    convertRaftFile(staging, folder);
+    convertHints(staging, folder);
+    prefixLoggedKeys(staging, folder, openLockedFolder(deps, folder).manifest);
+  } catch (error) {
+    // The staged files may have filled the disk, and the earlier release would never remove them.
+    removeStaged(device, folder);
+    throw error;
+  }
   device.syncFolder(folder);
   recordVersion(staging.device, folder, FIRST_CLUSTER_VERSION);
 }
@@ -92,6 +119,9 @@ function install(device: Device, folder: string): void {
     device.rename(join(folder, name + STAGED_SUFFIX), join(folder, name));
     device.syncFolder(folder);
   };
+  // The original would keep deleted values, and escape encryption and the rotation of keys.
+  if (names.includes(CLUSTER_RAFT_FILE) && isRaftStandalone(device.list(folder)))
+    device.remove(join(folder, STANDALONE_RAFT_FILE));
   for (const name of names) if (name !== VERSION_FILE) move(name);
   move(VERSION_FILE);
 }
@@ -107,8 +137,7 @@ function convertRaftFile({ device, random, isGossipEnabled }: ConversionDeps, fo
   }
   if (found[0] === undefined) return;
   const { keys = NO_KEYS } = device;
-  const path = join(folder, found[0]);
-  const replicas = readRaftFile(readWholeFile(device, path), keys, path);
+  const replicas = readReplicas(device, join(folder, found[0]));
   for (const [shard, replica] of replicas) replicas.set(shard, upgradeReplica(replica));
   replaceFile(device, folder, CLUSTER_RAFT_FILE, encodeRaftFile(replicas, keys, random));
 }
