@@ -1,7 +1,7 @@
 /**
  * Keeps a node out of a cluster that runs a release before bc885c9a. Those releases have other
  * messages between peers, but the same cluster versions and the same name, 0.1.0. So only a probe
- * tells them apart: they answer admin calls, but do not know the RPC topic of links.
+ * tells them apart: they report on their migration, but do not know the RPC topic of links.
  */
 import { type Clock, systemClock } from '../../base/clock.js';
 import { InputError } from '../../base/errors.js';
@@ -38,8 +38,8 @@ const PROBE_ROUNDS = 2;
 /** A node that has run for longer does not give way to an older one that joins it. */
 const STARTING_MS = 30_000;
 
-/** An admin call without effect that every release answers. The topic of links ignores it. */
-const PROBE = Buffer.from(JSON.stringify({ name: 'age', question: '' }));
+/** Both topics answer an empty request without any effect, in every release that has them. */
+const PROBE = new Uint8Array(0);
 
 function answers(rpc: Rpc, id: string, topic: number): Promise<boolean> {
   return new Promise((resolve) => {
@@ -50,10 +50,10 @@ function answers(rpc: Rpc, id: string, topic: number): Promise<boolean> {
 /** False also for a peer that is down. */
 async function isTooOld(rpc: Rpc, id: string): Promise<boolean> {
   for (let round = 0; round < PROBE_ROUNDS; round++) {
-    if (!(await answers(rpc, id, RPC_TOPICS.admin))) return false;
+    if (!(await answers(rpc, id, RPC_TOPICS.rebalance))) return false;
     if (await answers(rpc, id, RPC_TOPICS.links)) return false;
   }
-  return answers(rpc, id, RPC_TOPICS.admin);
+  return answers(rpc, id, RPC_TOPICS.rebalance);
 }
 
 function refusalOf(id: string): InputError {
