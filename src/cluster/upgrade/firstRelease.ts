@@ -51,8 +51,10 @@ export interface ConversionDeps extends Pick<Runtime, 'clock' | 'random'> {
 function isOfFirstRelease(device: Device, folder: string): boolean {
   const names = device.list(folder);
   if (names.includes(VERSION_FILE)) return false;
-  const saved = names.includes(STATE_FILE_NAME) && decodeHardState(readStateFile(device, folder));
-  if (saved && saved.current) return membersOf(saved.current).every(({ versions }) => !versions);
+  if (names.includes(STATE_FILE_NAME)) {
+    const { current } = decodeHardState(readStateFile(device, folder));
+    if (current !== undefined) return membersOf(current).every(({ versions }) => !versions);
+  }
   if (names.includes(STANDALONE_RAFT_FILE) || wasStoppedByFirstRelease(device, folder)) return true;
   if (!names.includes(CLUSTER_RAFT_FILE)) return false;
   return haveEarlierLayout(readReplicas(device, join(folder, CLUSTER_RAFT_FILE)).values());
