@@ -42,7 +42,7 @@ export function endOf(bytes: Uint8Array, at: number): number {
     : end + readLength(bytes, at + 1, lengthBytes);
 }
 
-/** Whether JSON has the type and the value of a token. The client reads 64-bit integers as bigints. */
+/** Whether JSON has a token's type and value. The client reads 64-bit integers as bigints. */
 function isJsonToken(bytes: Uint8Array, at: number): boolean {
   const first = bytes[at] as number;
   if (first === 0xca) return Number.isFinite(viewOf(bytes).getFloat32(at + 1));

@@ -624,8 +624,8 @@ export class SessionRelay {
 
   /**
    * Retries the failed requests of a key. Those sent before a write that may have run are rejected
-   * instead, because a retry would run after that write and so break the session's order. But a read
-   * can check that it has not seen one.
+   * instead, because a retry would run after that write and so break the session's order. But a
+   * read can check that it has not seen one.
    */
   #unlock(lock: SharedLock): void {
     const { view, progress, dispatcher, calls, clock } = this.#deps;

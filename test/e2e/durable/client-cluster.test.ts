@@ -116,7 +116,7 @@ it('a new client avoids a hung member, and then the stranger that takes its addr
   await writer.close();
 
   await cluster.at(2).freeze();
-  // With these limits, a read that waited for the hung node beyond `hedgeMs` would outlast the test.
+  // With these limits, a read that waited for the hung node past `hedgeMs` would outlast the test.
   const patient = { timeoutMs: 2e9, connectTimeoutMs: 2e9 };
   const { client: reader } = await open(cluster.at(0).url, patient);
   expect(await reader.getMany(keys)).toEqual(keys.map(() => 'ours'));

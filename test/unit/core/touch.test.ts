@@ -24,7 +24,7 @@ describeBuilds('touch', (open) => {
     expect(rig.meta('key').version).toBe(touched.version);
   });
 
-  test('with replication stays below the next write, which skips the versions of 1000 touches', () => {
+  test('with replication stays below the next write, which skips 1000 touches’ versions', () => {
     const rig = open({ feedBytes: 1024 * 1024 });
     rig.store.publish(true, 'peers');
     const { version = 0n } = rig.set('key', 'value');
