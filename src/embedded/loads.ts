@@ -20,10 +20,9 @@ import {
   type LoadPolicy,
   loadPolicyOf,
 } from '../loading/options.js';
-import { Flights, ReadThrough } from '../loading/readThrough.js';
+import { Flights, ownKey, ReadThrough } from '../loading/readThrough.js';
 import type { Key } from '../protocol/apiTypes.js';
-import { signalOf } from '../protocol/arguments.js';
-import { copyBytes } from '../protocol/bytes.js';
+import { signalOf, toArray } from '../protocol/arguments.js';
 import type { Codec } from '../protocol/codec.js';
 import {
   BusyError,
@@ -80,6 +79,9 @@ interface PendingCalls {
   readonly handedOver: Promise<void> | undefined;
 }
 
+type PendingEntry = readonly [id: string, pending: PendingCalls];
+type ReadWith<T> = (options: GetOrSetOptions) => Promise<T>;
+
 /** Threads do not tell each other of changes, so one that waits for another's refresh polls. */
 const POLL_MS = 10;
 
@@ -131,8 +133,20 @@ export class Loads {
     return rejectOnThrow(() => Promise.resolve(this.#getOrSet(key, load, options)));
   }
 
-  getOrSetMany<K extends Key>(keys: Iterable<K>, load: BatchLoader<K>, options?: GetOrSetOptions) {
-    return this.#readThrough.readMany(keys, (key) => key, load, this.#target.codec, options);
+  /** Its keys count as pending, so that a `getOrSet` joins their load and starts none. */
+  async getOrSetMany<K extends Key>(
+    keys: Iterable<K>,
+    load: BatchLoader<K>,
+    options: GetOrSetOptions = {},
+  ): Promise<unknown[]> {
+    loadPolicyOf(options);
+    signalOf(options);
+    const names = toArray(keys);
+    const own = new Map(names.map((name) => [name, ownKey(name)]));
+    const keyOf = (name: K): Key => own.get(name) as Key;
+    return this.#join([...own.values()], options, (shared) =>
+      this.#readThrough.readMany(names, keyOf, load, this.#target.codec, shared),
+    );
   }
 
   /** Spares later callers the wait for a load of `key`, or of any key, that a delete has voided. */
@@ -208,40 +222,49 @@ export class Loads {
       isFirst = false;
       return isCurrent ? follow(started, context) : load(context);
     };
-    this.#pending.set(mapKeyOf(key), pending);
+    const id = mapKeyOf(key);
+    this.#pending.set(id, pending);
     this.#flights.invalidate(key);
-    return this.#track(key, pending, options, (shared) =>
+    return this.#track([[id, pending]], options, (shared) =>
       this.#readThrough.read(key, resume, this.#target.codec, shared).finally(resolve),
     );
   }
 
   #read(key: Key, load: Loader, options: GetOrSetOptions): Promise<unknown> {
-    const pending = this.#pending.get(mapKeyOf(key)) ?? {
-      count: 0,
-      started: undefined,
-      handedOver: undefined,
-    };
-    // The caller may reuse its buffer.
-    const ownKey = typeof key === 'string' ? key : copyBytes(key);
-    return this.#track(key, pending, options, async (shared) => {
-      await pending.handedOver;
-      return this.#readThrough.read(ownKey, load, this.#target.codec, shared);
+    const own = ownKey(key);
+    return this.#join([own], options, (shared) =>
+      this.#readThrough.read(own, load, this.#target.codec, shared),
+    );
+  }
+
+  /** Calls `read` once the loads that have started for `keys` are handed over. */
+  #join<T>(keys: readonly Key[], options: GetOrSetOptions, read: ReadWith<T>): Promise<T> {
+    const calls = [...new Set(keys.map(mapKeyOf))].map(
+      (id): PendingEntry => [
+        id,
+        this.#pending.get(id) ?? { count: 0, started: undefined, handedOver: undefined },
+      ],
+    );
+    return this.#track(calls, options, async (shared) => {
+      for (const [, { handedOver }] of calls) if (handedOver !== undefined) await handedOver;
+      return read(shared);
     });
   }
 
   /** An abort ends only its caller's wait, and the load goes on for those who join it. */
-  #track(
-    key: Key,
-    pending: PendingCalls,
+  #track<T>(
+    calls: readonly PendingEntry[],
     { signal, ...shared }: GetOrSetOptions,
-    read: (options: GetOrSetOptions) => Promise<unknown>,
-  ): Promise<unknown> {
-    const id = mapKeyOf(key);
+    read: ReadWith<T>,
+  ): Promise<T> {
     const result = read(shared).finally(() => {
-      if (--pending.count === 0 && this.#pending.get(id) === pending) this.#pending.delete(id);
+      for (const [id, pending] of calls)
+        if (--pending.count === 0 && this.#pending.get(id) === pending) this.#pending.delete(id);
     });
-    pending.count++;
-    this.#pending.set(id, pending);
+    for (const [id, pending] of calls) {
+      pending.count++;
+      this.#pending.set(id, pending);
+    }
     return untilAborted(result, signal);
   }
 

@@ -62,7 +62,7 @@ export class Flights {
 }
 
 /** The caller may reuse its buffer while the load is pending. */
-const ownKey = (key: Key): Key =>
+export const ownKey = (key: Key): Key =>
   typeof checkKey(key) === 'string' ? key : Uint8Array.from(key as Uint8Array);
 
 /** The `getOrSet` and `getOrSetMany` of one view. They reject, and never throw. */

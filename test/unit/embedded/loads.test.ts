@@ -79,6 +79,33 @@ describe.each<[string, (load: Load) => Load]>([
     },
   );
 
+  it.each([0, 3, 30])('joins a getOrSetMany that began %i ticks earlier', async (ticks) => {
+    const { promise, resolve } = withResolvers<{ k: string }>();
+    const batch = cache.getOrSetMany(['k'], () => promise);
+    for (let n = 0; n < ticks; n++) await undefined;
+    const load = vi.fn(async () => 'single');
+    const single = cache.getOrSet('k', form(load));
+    resolve({ k: 'batch' });
+    expect([await batch, await single, load.mock.calls.length]).toEqual([['batch'], 'batch', 0]);
+  });
+
+  it('gives a later getOrSetMany no value that a delete has voided', async () => {
+    for (let ticks = 0; ticks < 16; ticks++) {
+      cache.clear();
+      let row = 'old';
+      const { promise, resolve } = withResolvers<void>();
+      const load = form(() => Promise.all([row, promise]).then(([read]) => read));
+      const first = cache.getOrSet('k', load);
+      for (let n = 0; n < ticks; n++) await undefined;
+      row = 'new';
+      other.del('k');
+      const second = cache.getOrSetMany(['k'], () => ({ k: row }));
+      resolve();
+      await first;
+      expect([ticks, await second, cache.get('k')]).toEqual([ticks, ['new'], 'new']);
+    }
+  });
+
   it('does not wait for the load of another thread', async () => {
     const { promise, resolve } = withResolvers<unknown>();
     const slow = other.getOrSet(
