@@ -161,6 +161,42 @@ describe('in a browser', () => {
       expect(pageErrors).toEqual([]);
     });
 
+    test('has namespaces, batch loaders and collections', async () => {
+      const result = await page.evaluate(async (url) => {
+        const { connect } = (globalThis as unknown as PageGlobals).orlop;
+        const cache = connect(url, { timeoutMs: 60_000 });
+        const shop = cache.namespace('shop', { ttl: '1h' });
+        const loaded: number[][] = [];
+        const read = (keys: number[]) =>
+          shop.getOrSetMany(keys, (ids, { entry }) => {
+            loaded.push(ids);
+            for (const id of ids) entry(id).addTags([`shelf:${id}`]);
+            return new Map(ids.map((id) => [id, new URL(`https://example.com/${id}`)]));
+          });
+        const reads = [await read([1, 2]), await read([1, 2])];
+        await cache.invalidateTags(['shelf:2']);
+        reads.push(await read([1, 2]));
+        const order = shop.lists.shift<unknown>('orders:{7}', { wait: '1m' });
+        const [, cart] = await shop.multi(({ hashes, lists }) => [
+          hashes.set('cart:{7}', { tea: { count: 2 } }),
+          hashes.getAll<unknown>('cart:{7}'),
+          lists.push('orders:{7}', { id: 7 }),
+        ]);
+        const expires = Number.isFinite(await cache.ttl('shop:cart:{7}'));
+        const seen = { reads, loaded, cart, order: await order, expires };
+        await cache.close();
+        return seen;
+      }, server.url);
+      expect(result).toEqual({
+        reads: Array(3).fill(['https://example.com/1', 'https://example.com/2']),
+        loaded: [[1, 2], [2]],
+        cart: { tea: { count: 2 } },
+        order: { id: 7 },
+        expires: true,
+      });
+      expect(pageErrors).toEqual([]);
+    });
+
     test('exchanges compressed values with a client in Node.js', async () => {
       const text = Array.from({ length: 20_000 }, (_, n) => `<li>${n}</li>`).join('');
       const client = connect(server.url, { compress: {}, timeoutMs: TIMEOUT_MS });

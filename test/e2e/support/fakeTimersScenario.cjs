@@ -22,9 +22,15 @@ exports.run = async (url, load, before) => {
   const broken = createServer((socket) => socket.destroy()).listen(0, '127.0.0.1');
   await once(broken, 'listening');
   const retrying = connect(`ws://127.0.0.1:${broken.address().port}`, { timeoutMs: 50 });
-  await once(broken, 'connection');
-  await once(broken, 'connection');
-  await assert.rejects(retrying.get('key'), { code: 'TIMEOUT' });
-  await retrying.close();
-  broken.close();
+  try {
+    // The call is made at once, because after 50 ms without a node it would fail without a timer.
+    await Promise.all([
+      assert.rejects(retrying.get('key'), { code: 'TIMEOUT' }),
+      once(broken, 'connection').then(() => once(broken, 'connection')),
+    ]);
+  } finally {
+    // Either would keep the test runner alive after a failure.
+    broken.close();
+    await retrying.close();
+  }
 };

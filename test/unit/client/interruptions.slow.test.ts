@@ -37,6 +37,7 @@ test('after a timeout of node:vm, each call gets its own response', async () => 
   }
 });
 
+// Node.js prints "Exception in PromiseRejectCallback" for each overflow that this test provokes.
 test('a task that was scheduled without an error runs, however little stack was left', async () => {
   const counts = { scheduled: 0, run: 0 };
   const task = (): void => void counts.run++;
