@@ -1,5 +1,5 @@
 /** CALL requests on the I/O threads of one node. Consecutive connections use different threads. */
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, expectTypeOf, it } from 'vitest';
 import {
   type Client,
   connect,
@@ -264,6 +264,23 @@ describe('the typed methods of the client', () => {
     expect(await cache.sets.size('{m}c')).toBe(1);
   });
 
+  it("give a new counter in a multi its namespace's TTL, and keep that of an old one", async () => {
+    const counts = cache.namespace('counts', { ttl: '1h' });
+    await counts.set('{n}old', '5', { ttl: 'never' });
+    expect(await counts.multi(({ incr }) => [incr('{n}new', 2), incr('{n}old')])).toEqual([2, 6]);
+    expect(await counts.ttl('{n}new')).toBeLessThanOrEqual(3_600_000);
+    expect([await counts.ttl('{n}old'), await counts.incr('{n}new')]).toEqual([Infinity, 3]);
+  });
+
+  it('type a number as the text that it is read as', async () => {
+    await cache.lists.push('numbers', [1, 2]);
+    const named = await cache.lists.shift<number>('numbers');
+    expectTypeOf(named).toEqualTypeOf<string | undefined>();
+    // @ts-expect-error The type of the variable must not decide that of the element.
+    const inferred: number | undefined = await cache.namespace<number>('none').lists.pop('none');
+    expect([named, inferred]).toEqual(['1', undefined]);
+  });
+
   it('wait for elements in order, until a timeout, an abort or the close', async () => {
     const worker = connect(server.url);
     const stop = new AbortController();
@@ -312,6 +329,7 @@ describe('the typed methods of the client', () => {
       () => cache.multi(({ sets }) => [sets.add('bad', 'a'), sets.add('bad', undefined)]),
       () => cache.multi(({ sets, lists }) => [sets.add('bad', 'a'), lists.pop('bad', { wait: 1 })]),
       () => cache.multi((async ({ sets }: Multi) => [await sets.add('bad', 'a')]) as never),
+      () => cache.multi(({ sets }) => [sets.add('bad', 'a'), cache.sets.size('bad')]),
       // Bytes are an iterable of numbers, so this compiles.
       () => cache.hashes.getMany('bad', Buffer.from('ab')),
     ];

@@ -1,5 +1,5 @@
 /** Sends the Redis commands of a client or a namespace: typed methods, `multi` and `call`. */
-import type { Key, Ttl } from '../../protocol/apiTypes.js';
+import type { Key } from '../../protocol/apiTypes.js';
 import { checkOptions, signalOf } from '../../protocol/arguments.js';
 import { copyBytes } from '../../protocol/bytes.js';
 import type { Codec } from '../../protocol/codec.js';
@@ -28,8 +28,8 @@ export interface CommandDeps {
   readonly codec: Codec;
   /** Adds the prefix of the namespace. */
   readonly keyOf: (key: Key) => Key;
-  /** The default of writes. */
-  readonly ttl: Ttl | undefined;
+  /** The default of writes, in milliseconds. */
+  readonly ttl: number | undefined;
   readonly waiters: KeyWaiters;
   /** `written` is undefined for a read. A write that may have run must not be sent again. */
   submit<T>(
@@ -54,7 +54,7 @@ const ownKey = (key: Key): Key => (typeof key === 'string' ? key : copyBytes(key
 export class Commands implements Runner, CommandScope {
   readonly elements: ElementCodec;
   readonly keyOf: (key: Key) => Key;
-  readonly ttl: Ttl | undefined;
+  readonly ttl: number | undefined;
   readonly #deps: CommandDeps;
 
   constructor(deps: CommandDeps) {

@@ -22,8 +22,11 @@ import { type ReplyFormat, readField, readTextOrBytes, readValidText } from '../
 /** The name of a field. A number is stored in decimal, and is read as a string. */
 export type ElementValue = string | number;
 
-/** How an element of the type `V` is read. Without a type, elements are taken to be strings. */
-export type ElementOf<V> = unknown extends V ? string : V extends number | bigint ? string : V;
+/** How an element of the type `T` is read, also if the caller names or the compiler infers `T`. */
+export type AsRead<T> = T extends number | bigint ? string : T;
+
+/** The elements of a client with the type `V`. Without a type, they are taken to be strings. */
+export type ElementOf<V> = unknown extends V ? string : AsRead<V>;
 
 /** One element, or an iterable of several. Bytes and a `Map` are one. */
 export type Elements<V> =

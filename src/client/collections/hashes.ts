@@ -4,7 +4,14 @@ import { isBytes } from '../../protocol/bytes.js';
 import { InvalidArgumentError } from '../../protocol/errors.js';
 import type { CommandArgument } from '../redisCall.js';
 import { throwBinaryField } from '../redisReply.js';
-import { type ElementOf, type ElementValue, type Entries, listOf, pairsOf } from './elements.js';
+import {
+  type AsRead,
+  type ElementOf,
+  type ElementValue,
+  type Entries,
+  listOf,
+  pairsOf,
+} from './elements.js';
 import {
   CHANGE,
   type CollectionOptions,
@@ -38,7 +45,7 @@ export class Hashes<V = unknown, K = Key> {
     key: K,
     field: ElementValue,
     options?: CollectionOptions,
-  ): Promise<T | undefined> {
+  ): Promise<AsRead<T> | undefined> {
     return this.#runner.run(READ, key, options, (key) => ['HGET', key, field]);
   }
 
@@ -47,11 +54,14 @@ export class Hashes<V = unknown, K = Key> {
     key: K,
     fields: Iterable<ElementValue>,
     options?: CollectionOptions,
-  ): Promise<(T | undefined)[]> {
+  ): Promise<(AsRead<T> | undefined)[]> {
     return this.#runner.run(GET_MANY, key, options, (key) => ['HMGET', key, ...fieldsOf(fields)]);
   }
 
-  getAll<T = ElementOf<V>>(key: K, options?: CollectionOptions): Promise<Record<string, T>> {
+  getAll<T = ElementOf<V>>(
+    key: K,
+    options?: CollectionOptions,
+  ): Promise<Record<string, AsRead<T>>> {
     return this.#runner.run(READ, key, options, (key) => ['HGETALL', key]);
   }
 
@@ -99,11 +109,11 @@ export class Hashes<V = unknown, K = Key> {
   async *scan<T = ElementOf<V>>(
     key: K,
     options?: CollectionOptions,
-  ): AsyncGenerator<[string, T], void> {
+  ): AsyncGenerator<[string, AsRead<T>], void> {
     for await (const page of pagesOf(this.#runner, 'HSCAN', key, options)) {
       for (let at = 0; at < page.length; at += 2) {
         const field = page[at];
-        yield [typeof field === 'string' ? field : throwBinaryField(), page[at + 1] as T];
+        yield [typeof field === 'string' ? field : throwBinaryField(), page[at + 1] as AsRead<T>];
       }
     }
   }

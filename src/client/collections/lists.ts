@@ -1,7 +1,7 @@
 import { ignore } from '../../base/ignore.js';
 import type { Key } from '../../protocol/apiTypes.js';
 import type { CommandArgument } from '../redisCall.js';
-import type { ElementOf, Elements } from './elements.js';
+import type { AsRead, ElementOf, Elements } from './elements.js';
 import {
   type CollectionOptions,
   type CollectionWriteOptions,
@@ -37,12 +37,17 @@ export class Lists<V = unknown, K = Key> {
     key: K,
     index: number,
     options?: CollectionOptions,
-  ): Promise<T | undefined> {
+  ): Promise<AsRead<T> | undefined> {
     return this.#runner.run(READ, key, options, (key) => ['LINDEX', key, index]);
   }
 
   /** Resolves to the elements from `first` to `last`, both included. */
-  range<T = ElementOf<V>>(key: K, first = 0, last = -1, options?: CollectionOptions): Promise<T[]> {
+  range<T = ElementOf<V>>(
+    key: K,
+    first = 0,
+    last = -1,
+    options?: CollectionOptions,
+  ): Promise<AsRead<T>[]> {
     return this.#runner.run(READ, key, options, (key) => ['LRANGE', key, first, last]);
   }
 
@@ -78,12 +83,12 @@ export class Lists<V = unknown, K = Key> {
    * Removes the last element and resolves to it, or to undefined if there is none within `wait`.
    * If the serializer cannot read it, the error has its bytes as `element`.
    */
-  pop<T = ElementOf<V>>(key: K, options?: PopOptions): Promise<T | undefined> {
+  pop<T = ElementOf<V>>(key: K, options?: PopOptions): Promise<AsRead<T> | undefined> {
     return this.#runner.run(TAKE, key, options, (key) => ['RPOP', key]);
   }
 
   /** Like `pop`, for the first element. */
-  shift<T = ElementOf<V>>(key: K, options?: PopOptions): Promise<T | undefined> {
+  shift<T = ElementOf<V>>(key: K, options?: PopOptions): Promise<AsRead<T> | undefined> {
     return this.#runner.run(TAKE, key, options, (key) => ['LPOP', key]);
   }
 

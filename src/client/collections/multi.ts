@@ -39,9 +39,12 @@ export class Multi<V = unknown, K = Key> {
   readonly sortedSets: SortedSets<V, K>;
   readonly lists: Lists<V, K>;
   readonly #runner: Runner;
+  readonly #ttlMs: number | undefined;
 
-  constructor(runner: Runner) {
+  /** `ttlMs` is the default of the namespace. */
+  constructor(runner: Runner, ttlMs: number | undefined) {
     this.#runner = runner;
+    this.#ttlMs = ttlMs;
     this.hashes = new Hashes(runner);
     this.sets = new Sets(runner);
     this.sortedSets = new SortedSets(runner);
@@ -58,9 +61,16 @@ export class Multi<V = unknown, K = Key> {
       expiryWords(key, typeof ttl === 'object' ? { expiresAt: ttl } : { ttl }),
     );
 
-  /** Adds to a counter, which starts at 0. The result is a bigint beyond 2^53. */
-  readonly incr = (key: K, delta: number | bigint = 1): Promise<number | bigint> =>
-    this.#runner.run(KEY_WRITE, key, undefined, (key) => ['INCRBY', key, delta]);
+  /**
+   * Adds to a counter, which starts at 0 and with the TTL of its namespace. The result is a bigint
+   * beyond 2^53.
+   */
+  readonly incr = (key: K, delta: number | bigint = 1): Promise<number | bigint> => {
+    const ttlMs = this.#ttlMs;
+    if (ttlMs !== undefined)
+      void this.#runner.run(KEY_WRITE, key, undefined, (key) => ['SET', key, 0, 'NX', 'PX', ttlMs]);
+    return this.#runner.run(KEY_WRITE, key, undefined, (key) => ['INCRBY', key, delta]);
+  };
 }
 
 const slotOfKey = (key: Key): number => slotOfName(typeof key === 'string' ? textBytes(key) : key);
@@ -79,6 +89,7 @@ export class MultiQueue implements Runner {
   readonly #scope: CommandScope;
   readonly #queued: Queued[] = [];
   readonly #errors: unknown[] = [];
+  readonly #promises = new Set<unknown>();
   #isClosed = false;
 
   constructor(scope: CommandScope) {
@@ -93,10 +104,14 @@ export class MultiQueue implements Runner {
     const { promise, resolve, reject } = withResolvers<T>();
     // The `multi` itself rejects, so the application need not handle each command.
     promise.catch(ignore);
+    this.#promises.add(promise);
     try {
       const step = new Step(this.#scope, method, key, options, build);
       this.#check(step.key, options ?? {});
-      if (step.commands.length === 0) return Promise.resolve(method.ifEmpty?.() as T);
+      if (step.commands.length === 0) {
+        resolve(method.ifEmpty?.() as T);
+        return promise;
+      }
       this.#queued.push({ step, resolve, reject });
       this.commands.push(...step.commands);
       this.keys.push(step.key);
@@ -123,11 +138,13 @@ export class MultiQueue implements Runner {
   collect<V, K>(build: (multi: Multi<V, K>) => unknown): readonly unknown[] {
     if (typeof build !== 'function') throw new InvalidArgumentError(USAGE);
     try {
-      const results = build(new Multi(this));
+      const results = build(new Multi(this, this.#scope.ttl));
       // An async function would otherwise reject with nobody to notice.
       if (!Array.isArray(results)) Promise.resolve(results).catch(ignore);
       if (this.#errors.length > 0) throw this.#errors[0];
       if (!Array.isArray(results)) throw new InvalidArgumentError(USAGE);
+      if (results.some((result) => result instanceof Promise && !this.#promises.has(result)))
+        throw new InvalidArgumentError(FOREIGN_COMMAND);
       return results;
     } finally {
       this.#isClosed = true;
@@ -154,3 +171,5 @@ export class MultiQueue implements Runner {
 }
 
 const USAGE = 'multi takes a function that returns an array of its commands, without awaiting them';
+const FOREIGN_COMMAND =
+  "the function of a multi must return its argument's commands as they are, as in multi(({ del }) => [del(key)]); a call on the client itself is not part of the multi";

@@ -5,7 +5,7 @@
  * An absent key is an empty collection, and removing the last element deletes the key. A key of
  * another type rejects with `CommandError`. Reads are retried; a write is never sent twice.
  */
-import type { Expiry, Key, Ttl } from '../../protocol/apiTypes.js';
+import type { Expiry, Key } from '../../protocol/apiTypes.js';
 import { checkOptions, optionNames } from '../../protocol/arguments.js';
 import { checkKey, setRequest } from '../../protocol/requestBuilders.js';
 import type { CallOptions } from '../options.js';
@@ -58,8 +58,8 @@ export interface CommandScope {
   readonly elements: ElementCodec;
   /** The key with the prefix of its namespace. */
   keyOf(key: Key): Key;
-  /** The default of writes. */
-  readonly ttl: Ttl | undefined;
+  /** The default of writes, in milliseconds. */
+  readonly ttl: number | undefined;
 }
 
 /** The command that gives `key` an expiry. Throws `InvalidArgumentError`. */

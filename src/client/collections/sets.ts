@@ -1,5 +1,5 @@
 import type { Key } from '../../protocol/apiTypes.js';
-import type { ElementOf, Elements } from './elements.js';
+import type { AsRead, ElementOf, Elements } from './elements.js';
 import {
   CHANGE,
   type CollectionOptions,
@@ -26,7 +26,7 @@ export class Sets<V = unknown, K = Key> {
     ]);
   }
 
-  getAll<T = ElementOf<V>>(key: K, options?: CollectionOptions): Promise<T[]> {
+  getAll<T = ElementOf<V>>(key: K, options?: CollectionOptions): Promise<AsRead<T>[]> {
     return this.#runner.run(READ, key, options, (key) => ['SMEMBERS', key]);
   }
 
@@ -53,7 +53,11 @@ export class Sets<V = unknown, K = Key> {
   }
 
   /** Yields the members page by page. A member that exists throughout is always yielded. */
-  async *scan<T = ElementOf<V>>(key: K, options?: CollectionOptions): AsyncGenerator<T, void> {
-    for await (const page of pagesOf(this.#runner, 'SSCAN', key, options)) yield* page as T[];
+  async *scan<T = ElementOf<V>>(
+    key: K,
+    options?: CollectionOptions,
+  ): AsyncGenerator<AsRead<T>, void> {
+    for await (const page of pagesOf(this.#runner, 'SSCAN', key, options))
+      yield* page as AsRead<T>[];
   }
 }

@@ -1,6 +1,6 @@
 import type { Key } from '../../protocol/apiTypes.js';
 import type { CommandArgument } from '../redisCall.js';
-import { type ElementOf, type Elements, type Entries, pairsOf } from './elements.js';
+import { type AsRead, type ElementOf, type Elements, type Entries, pairsOf } from './elements.js';
 import {
   CHANGE,
   type CollectionOptions,
@@ -71,7 +71,7 @@ export class SortedSets<V = unknown, K = Key> {
     first = 0,
     last = -1,
     options?: RangeOptions,
-  ): Promise<ScoredMember<T>[]> {
+  ): Promise<ScoredMember<AsRead<T>>[]> {
     const name = options?.reverse ? 'ZREVRANGE' : 'ZRANGE';
     return this.#runner.run(RANGE, key, options, (key) => [name, key, first, last, 'WITHSCORES']);
   }
@@ -82,7 +82,7 @@ export class SortedSets<V = unknown, K = Key> {
     min: number,
     max: number,
     options?: ScoreRangeOptions,
-  ): Promise<ScoredMember<T>[]> {
+  ): Promise<ScoredMember<AsRead<T>>[]> {
     const bounds = options?.reverse ? [max, min, 'REV'] : [min, max];
     const rest = [...bounds, 'BYSCORE', 'LIMIT', 0, options?.limit ?? -1, 'WITHSCORES'];
     return this.#runner.run(SCORE_RANGE, key, options, (key) => ['ZRANGE', key, ...rest]);
