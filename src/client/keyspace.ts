@@ -66,22 +66,26 @@ export type NamespaceKey = Key | number | bigint;
 
 const CLEAR_PAGE_KEYS = 1000;
 
+/** `unknown` if some values are converted when they are stored, so that `ReadBack` converts too. */
+type OwnType<V, In> = [In] extends [V] ? V : unknown;
+
 /**
  * The base of `Client` and `Namespace`, with values of the type `V` and keys of the type `K`.
+ * Writes take `In`, which also has the values whose `toJSON` makes them a `V`.
  * `Client` describes the values and the errors.
  *
- * The type parameter `Own` of some methods is always `V`. With `V` itself in a conditional type, a
+ * The type parameter `Own` of some methods is never given. With `V` itself in a conditional type, a
  * typed client could not be passed where a `Client` is expected.
  */
-export abstract class Keyspace<V = unknown, K extends NamespaceKey = Key> {
+export abstract class Keyspace<V = unknown, K extends NamespaceKey = Key, In = V> {
   readonly #view: View;
   readonly #submitter: Submitter;
   readonly #codec: Codec;
   /** Collections, whose elements are read and written one by one. */
-  readonly hashes: Hashes<V, K>;
-  readonly sets: Sets<V, K>;
-  readonly sortedSets: SortedSets<V, K>;
-  readonly lists: Lists<V, K>;
+  readonly hashes: Hashes<V, K, In>;
+  readonly sets: Sets<V, K, In>;
+  readonly sortedSets: SortedSets<V, K, In>;
+  readonly lists: Lists<V, K, In>;
 
   constructor(view: View) {
     this.#view = view;
@@ -104,7 +108,7 @@ export abstract class Keyspace<V = unknown, K extends NamespaceKey = Key> {
   namespace<T = V, Own = V>(
     name: string,
     options?: NamespaceOptions<T>,
-  ): Namespace<ReadBack<Own, T>>;
+  ): Namespace<ReadBack<Own, T>, T | ReadBack<Own, T>>;
   namespace(name: string, options?: NamespaceOptions): Namespace {
     return new Namespace(this.#view.namespace(name, options));
   }
@@ -183,7 +187,7 @@ export abstract class Keyspace<V = unknown, K extends NamespaceKey = Key> {
    * Rejects if `load` fails or exceeds `hardTimeout`, its result is a value that `set` refuses, the
    * stored value is unreadable, or a node refuses the call, as with `ForbiddenError`.
    */
-  getOrSet<T extends V | undefined, Own = V>(
+  getOrSet<T extends In | undefined, Own = OwnType<V, In>>(
     key: K,
     load: Loader<T>,
     options?: GetOrSetOptions,
@@ -200,7 +204,7 @@ export abstract class Keyspace<V = unknown, K extends NamespaceKey = Key> {
    * missing or stale and that no other caller is loading, and returns a `Map` or an object of their
    * values. Resolves to the values in the order of `keys`, with undefined for those left out.
    */
-  getOrSetMany<T extends V | undefined, Q extends K = K, Own = V>(
+  getOrSetMany<T extends In | undefined, Q extends K = K, Own = OwnType<V, In>>(
     keys: Iterable<Q>,
     loadMissing: BatchLoader<Q, T>,
     options?: GetOrSetOptions,
@@ -215,7 +219,7 @@ export abstract class Keyspace<V = unknown, K extends NamespaceKey = Key> {
    * Stores a value, by default without expiry. Resolves to false if `ifAbsent`, `ifPresent` or
    * `ifVersion` was not met. Rejects with `TooLargeError` or `NoSpaceError` if it does not fit.
    */
-  set(key: K, value: V, given?: SetOptions & TagOptions & CallOptions): Promise<boolean> {
+  set(key: K, value: In, given?: SetOptions & TagOptions & CallOptions): Promise<boolean> {
     const options = this.#view.withTtl(given);
     if (hasTags(options)) return this.#setTagged(key, value, options);
     try {
@@ -228,7 +232,7 @@ export abstract class Keyspace<V = unknown, K extends NamespaceKey = Key> {
 
   async #setTagged(
     key: K,
-    value: V,
+    value: In,
     { tags, ...options }: SetOptions & TagOptions & CallOptions,
   ): Promise<boolean> {
     const request = setRequest(this.#view.key(key), this.#codec.encode(value), options);
@@ -253,7 +257,7 @@ export abstract class Keyspace<V = unknown, K extends NamespaceKey = Key> {
   /** Like `set`, but resolves to `{ stored, reason, version, ttlMs, old }`. */
   setWithMeta<T extends V = V>(
     key: K,
-    value: V,
+    value: In,
     options?: SetWithMetaOptions & CallOptions,
   ): Promise<SetResult<T>> {
     const build = (): Request =>
@@ -366,7 +370,7 @@ export abstract class Keyspace<V = unknown, K extends NamespaceKey = Key> {
    */
   putSibling(
     key: K,
-    value: V | undefined,
+    value: In | undefined,
     context: string,
     options?: Expiry & CallOptions,
   ): Promise<void> {
@@ -396,7 +400,7 @@ export abstract class Keyspace<V = unknown, K extends NamespaceKey = Key> {
    * Do not modify the keys or values until the promise settles.
    */
   async setMany(
-    entries: Iterable<readonly [K, V]>,
+    entries: Iterable<readonly [K, In]>,
     given?: SetOptions & TagOptions & CallOptions,
   ): Promise<number> {
     const all = this.#view.withTtl(given);
@@ -419,7 +423,7 @@ export abstract class Keyspace<V = unknown, K extends NamespaceKey = Key> {
    * hash slot. Nothing is rolled back: if a command fails on the node, the others still run.
    */
   multi<const T extends readonly unknown[]>(
-    build: (commands: Multi<V, K>) => T,
+    build: (commands: Multi<V, K, In>) => T,
     options?: CollectionOptions,
   ): Promise<MultiResults<T>> {
     return this.#view.commands.multi(build, options) as Promise<MultiResults<T>>;
@@ -451,7 +455,7 @@ export abstract class Keyspace<V = unknown, K extends NamespaceKey = Key> {
 }
 
 /** The keys with one prefix, as a typed view of a client. Create it with `namespace`. */
-export class Namespace<V = unknown> extends Keyspace<V, NamespaceKey> {
+export class Namespace<V = unknown, In = V> extends Keyspace<V, NamespaceKey, In> {
   readonly #view: View;
 
   constructor(view: View) {

@@ -135,8 +135,8 @@ export class Commands implements Runner, CommandScope {
     }
   }
 
-  async multi<V, K>(
-    build: (multi: Multi<V, K>) => unknown,
+  async multi<V, K, In>(
+    build: (multi: Multi<V, K, In>) => unknown,
     options?: CollectionOptions,
   ): Promise<unknown[]> {
     checkOptions(options, READ_OPTIONS);

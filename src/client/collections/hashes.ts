@@ -33,7 +33,7 @@ function fieldsOf(fields: Iterable<ElementValue>): ElementValue[] {
 }
 
 /** Maps from fields to values. */
-export class Hashes<V = unknown, K = Key> {
+export class Hashes<V = unknown, K = Key, In = V> {
   readonly #runner: Runner;
 
   constructor(runner: Runner) {
@@ -74,7 +74,7 @@ export class Hashes<V = unknown, K = Key> {
   }
 
   /** Stores the fields, and resolves to the number that are new. */
-  set(key: K, fields: Entries<V>, options?: CollectionWriteOptions): Promise<number> {
+  set(key: K, fields: Entries<In>, options?: CollectionWriteOptions): Promise<number> {
     return this.#runner.run(CHANGE, key, options, (key, elements) => {
       const words: CommandArgument[] = ['HSET', key];
       for (const [field, value] of pairsOf(fields)) words.push(field, elements.encode(value));

@@ -25,7 +25,7 @@ const pushWords = (name: string, key: Key, values: CommandArgument[]): CommandAr
   values.length === 0 ? ['LLEN', key] : [name, key, ...values];
 
 /** Lists. Indexes start at 0; negative ones count from the end. */
-export class Lists<V = unknown, K = Key> {
+export class Lists<V = unknown, K = Key, In = V> {
   readonly #runner: Runner;
 
   constructor(runner: Runner) {
@@ -56,7 +56,7 @@ export class Lists<V = unknown, K = Key> {
   }
 
   /** Replaces an element. Rejects with `CommandError` if there is none at `index`. */
-  set(key: K, index: number, value: V, options?: CollectionWriteOptions): Promise<void> {
+  set(key: K, index: number, value: In, options?: CollectionWriteOptions): Promise<void> {
     return this.#runner.run(EDIT, key, options, (key, elements) => [
       'LSET',
       key,
@@ -66,14 +66,14 @@ export class Lists<V = unknown, K = Key> {
   }
 
   /** Appends the values, and resolves to the new length. */
-  push(key: K, values: Elements<V>, options?: CollectionWriteOptions): Promise<number> {
+  push(key: K, values: Elements<In>, options?: CollectionWriteOptions): Promise<number> {
     return this.#runner.run(WRITE, key, options, (key, elements) =>
       pushWords('RPUSH', key, elements.encodeAll(values)),
     );
   }
 
   /** Prepends the values in their order, as an array does, and resolves to the new length. */
-  unshift(key: K, values: Elements<V>, options?: CollectionWriteOptions): Promise<number> {
+  unshift(key: K, values: Elements<In>, options?: CollectionWriteOptions): Promise<number> {
     return this.#runner.run(WRITE, key, options, (key, elements) =>
       pushWords('LPUSH', key, elements.encodeAll(values).reverse()),
     );

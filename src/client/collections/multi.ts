@@ -33,11 +33,11 @@ const DEL: Method<boolean> = { ...HAS, ...KEY_WRITE };
 const TOUCH: Method<void> = { ...KEY_WRITE, convert: ignore };
 
 /** The commands of a `multi`. Their promises settle when all have run. */
-export class Multi<V = unknown, K = Key> {
-  readonly hashes: Omit<Hashes<V, K>, 'scan'>;
-  readonly sets: Omit<Sets<V, K>, 'scan'>;
-  readonly sortedSets: SortedSets<V, K>;
-  readonly lists: Lists<V, K>;
+export class Multi<V = unknown, K = Key, In = V> {
+  readonly hashes: Omit<Hashes<V, K, In>, 'scan'>;
+  readonly sets: Omit<Sets<V, K, In>, 'scan'>;
+  readonly sortedSets: SortedSets<V, K, In>;
+  readonly lists: Lists<V, K, In>;
   readonly #runner: Runner;
   readonly #ttlMs: number | undefined;
 
@@ -135,7 +135,7 @@ export class MultiQueue implements Runner {
   }
 
   /** Calls `build`, and returns its list. Throws if that or any command is invalid. */
-  collect<V, K>(build: (multi: Multi<V, K>) => unknown): readonly unknown[] {
+  collect<V, K, In>(build: (multi: Multi<V, K, In>) => unknown): readonly unknown[] {
     if (typeof build !== 'function') throw new InvalidArgumentError(USAGE);
     try {
       const results = build(new Multi(this, this.#scope.ttl));

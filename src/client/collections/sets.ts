@@ -11,14 +11,14 @@ import {
 } from './runner.js';
 
 /** Unordered sets. Two members are the same if their serialized bytes are. */
-export class Sets<V = unknown, K = Key> {
+export class Sets<V = unknown, K = Key, In = V> {
   readonly #runner: Runner;
 
   constructor(runner: Runner) {
     this.#runner = runner;
   }
 
-  has(key: K, member: V, options?: CollectionOptions): Promise<boolean> {
+  has(key: K, member: In, options?: CollectionOptions): Promise<boolean> {
     return this.#runner.run(HAS, key, options, (key, elements) => [
       'SISMEMBER',
       key,
@@ -35,7 +35,7 @@ export class Sets<V = unknown, K = Key> {
   }
 
   /** Resolves to the number of members that are new. */
-  add(key: K, members: Elements<V>, options?: CollectionWriteOptions): Promise<number> {
+  add(key: K, members: Elements<In>, options?: CollectionWriteOptions): Promise<number> {
     return this.#runner.run(CHANGE, key, options, (key, elements) => [
       'SADD',
       key,
@@ -44,7 +44,7 @@ export class Sets<V = unknown, K = Key> {
   }
 
   /** Resolves to the number of members that existed. */
-  remove(key: K, members: Elements<V>, options?: CollectionWriteOptions): Promise<number> {
+  remove(key: K, members: Elements<In>, options?: CollectionWriteOptions): Promise<number> {
     return this.#runner.run(CHANGE, key, options, (key, elements) => [
       'SREM',
       key,

@@ -35,7 +35,7 @@ const RANGE: Method<ScoredMember<never>[]> = {
 const SCORE_RANGE = { ...RANGE, options: new Set([...RANK.options, 'limit']) };
 
 /** Sets ordered by score, then by member. Ranks start at 0; negative ones count from the end. */
-export class SortedSets<V = unknown, K = Key> {
+export class SortedSets<V = unknown, K = Key, In = V> {
   readonly #runner: Runner;
 
   constructor(runner: Runner) {
@@ -43,7 +43,7 @@ export class SortedSets<V = unknown, K = Key> {
   }
 
   /** Resolves to the score of `member`, or undefined. */
-  score(key: K, member: V, options?: CollectionOptions): Promise<number | undefined> {
+  score(key: K, member: In, options?: CollectionOptions): Promise<number | undefined> {
     return this.#runner.run(READ, key, options, (key, elements) => [
       'ZSCORE',
       key,
@@ -52,7 +52,7 @@ export class SortedSets<V = unknown, K = Key> {
   }
 
   /** Resolves to the rank of `member`, or undefined. */
-  rank(key: K, member: V, options?: RangeOptions): Promise<number | undefined> {
+  rank(key: K, member: In, options?: RangeOptions): Promise<number | undefined> {
     const name = options?.reverse ? 'ZREVRANK' : 'ZRANK';
     return this.#runner.run(RANK, key, options, (key, elements) => [
       name,
@@ -89,7 +89,7 @@ export class SortedSets<V = unknown, K = Key> {
   }
 
   /** Stores members with their scores, and resolves to the number that are new. */
-  set(key: K, scores: Entries<number, V>, options?: CollectionWriteOptions): Promise<number> {
+  set(key: K, scores: Entries<number, In>, options?: CollectionWriteOptions): Promise<number> {
     return this.#runner.run(CHANGE, key, options, (key, elements) => {
       const words: CommandArgument[] = ['ZADD', key];
       for (const [member, score] of pairsOf(scores)) words.push(score, elements.encode(member));
@@ -98,7 +98,7 @@ export class SortedSets<V = unknown, K = Key> {
   }
 
   /** Adds to a score, which starts at 0, and resolves to the new one. */
-  incr(key: K, member: V, delta = 1, options?: CollectionWriteOptions): Promise<number> {
+  incr(key: K, member: In, delta = 1, options?: CollectionWriteOptions): Promise<number> {
     return this.#runner.run(WRITE, key, options, (key, elements) => [
       'ZINCRBY',
       key,
@@ -108,7 +108,7 @@ export class SortedSets<V = unknown, K = Key> {
   }
 
   /** Resolves to the number of members that existed. */
-  remove(key: K, members: Elements<V>, options?: CollectionWriteOptions): Promise<number> {
+  remove(key: K, members: Elements<In>, options?: CollectionWriteOptions): Promise<number> {
     return this.#runner.run(CHANGE, key, options, (key, elements) => [
       'ZREM',
       key,

@@ -56,6 +56,18 @@ expectTypeOf(await trees.get(7)).toEqualTypeOf<Tree | undefined>();
 const many = await trees.getOrSetMany([7], (ids) => new Map(ids.map((id) => [id + 1, tree])));
 expectTypeOf(many).toEqualTypeOf<(Tree | undefined)[]>();
 expectTypeOf(await client.namespace<URL>('link').get(7)).toEqualTypeOf<string | undefined>();
+const links = client.namespace<{ to: URL }>('link');
+const link = { to: new URL('') };
+const loadedLink = await links.getOrSet(7, async () => link);
+expectTypeOf(loadedLink).toEqualTypeOf<{ to: string }>();
+const loadedLinks = await links.getOrSetMany([7], () => ({ 7: link }));
+expectTypeOf(loadedLinks).toEqualTypeOf<({ to: string } | undefined)[]>();
+await links.set(7, link);
+await links.set(7, loadedLink);
+await links.multi(({ lists }) => [lists.push(7, link)]);
+expectTypeOf(await links.lists.pop(7)).toEqualTypeOf<{ to: string } | undefined>();
+// @ts-expect-error: not a link
+await links.getOrSet(7, () => ({ to: 7 }));
 const named = client.namespace('user', { serializer: protobuf(UserSchema) });
 expectTypeOf(await named.get(7)).toEqualTypeOf<User | undefined>();
 expectTypeOf(typed).toExtend<Client>();
