@@ -172,4 +172,5 @@ export class MultiQueue implements Runner {
 
 const USAGE = 'multi takes a function that returns an array of its commands, without awaiting them';
 const FOREIGN_COMMAND =
-  "the function of a multi must return its argument's commands as they are, as in multi(({ del }) => [del(key)]); a call on the client itself is not part of the multi";
+  "the function of a multi must return its argument's commands as they are, as in " +
+  'multi(({ del }) => [del(key)]); a call on the client itself is not part of the multi';
