@@ -209,7 +209,8 @@ function runTierOperation(op: u32, hash: u64): u32 {
 
 /** Runs a merge, purge or replayed clear. Its feed record is marked if it came from a peer. */
 function runRecord(op: u32, hash: u64, permissions: u32): u32 {
-  setOrigin(permissions & PERMISSION_PEER);
+  // Replication would take the record of a purge for an empty value.
+  setOrigin(op == OP_PURGE ? PERMISSION_PEER : permissions & PERMISSION_PEER);
   const outcome = op == OP_MERGE ? merge(hash) : op == OP_PURGE ? purge(hash) : clear();
   setOrigin(0);
   return outcome;

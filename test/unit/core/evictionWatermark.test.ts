@@ -6,6 +6,7 @@
 import { expect, test } from 'vitest';
 import { NO_CLEARS } from '../../../src/base/databases.js';
 import { slotOf } from '../../../src/base/slot.js';
+import { BACKUP } from '../../../src/security/principal.js';
 import { describeStores, type Open } from '../../support/builds.js';
 import { CLIENT_PERMISSIONS, MIB, type Rig } from '../../support/rig.js';
 import { FLAG, OP, STATUS } from '../../support/wire.js';
@@ -106,6 +107,17 @@ describeStores('purging', (open) => {
       ['put', version, false],
       ['purge', version, true],
     ]);
+  });
+
+  test('is not replicated if a restore sends it for an absent key', () => {
+    const rig = open({ feedBytes: 4 * MIB });
+    rig.store.publish(true, 'log');
+    const feeds = rig.store.openFeeds(0, 'log');
+    rig.permissions = BACKUP.permissions;
+    rig.call({ ...purge('key', 0n), flags: FLAG.VERSION | FLAG.IF_ABSENT });
+    const records: (string | boolean)[][] = [];
+    for (const feed of feeds) while (feed.next()) records.push([feed.kind, feed.fromPeer]);
+    expect(records).toEqual([['purge', true]]);
   });
 
   test('is forbidden for clients and accepts only a version', () => {
