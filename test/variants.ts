@@ -17,6 +17,7 @@ export const VARIANT_FILES: Readonly<Record<string, string>> = {
   'e2e/durable/databases': 'e2e/databases',
   'e2e/durable/layout-changes': 'sim/durable',
   'e2e/durable/leases': 'e2e/get-or-set',
+  'e2e/durable/merged-restore': 'e2e/durable/cluster-backup',
   'e2e/durable/procedures': 'e2e/durable/cluster-admin',
   'e2e/durable/unsharded': 'compat/redis/jobQueues',
   'e2e/near-cache-oracle': 'e2e/near-cache',

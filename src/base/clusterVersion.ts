@@ -23,6 +23,8 @@ export const SUPPORTED_VERSIONS: VersionRange = { lowest: 1, highest: 3 };
 export const FEATURES = {
   /** A repair asks the members for lost writes, and drops the keys that are then in doubt. */
   forgetting: 3,
+  /** A merged restore has the owners purge a forgotten delete from their logs. */
+  purgedHistory: 3,
 } as const satisfies Record<string, number>;
 
 /**

@@ -6,12 +6,17 @@
  * each goes to all reachable owners behind an epoch fence, as replicated writes do. Repair brings
  * it to the others.
  */
+import { versionTimeMs } from '../../base/versionTime.js';
 import { canReach, type ReplicaAccess } from '../../cluster/coordinator/quorumRead.js';
 import { fenceOf } from '../../cluster/replication/epochFence.js';
+import { TOMBSTONE_GRACE_MS } from '../../cluster/replication/replicatedWrite.js';
 import type { Forwarder } from '../../cluster/transport/forwarder.js';
+import type { RecordCursor } from '../../persistence/format/record.js';
 import { RequestReader } from '../../protocol/requestReader.js';
 import { STATUS } from '../../protocol/status.js';
+import { OP_PURGE } from '../../protocol/wire.js';
 import type { Member } from '../../topology/topology.js';
+import { hasFeature } from '../../topology/versions.js';
 
 export interface MergeForwardingDeps extends Pick<ReplicaAccess, 'view' | 'clock' | 'timers'> {
   readonly forwarder: Pick<Forwarder, 'canReach' | 'request'>;
@@ -20,14 +25,23 @@ export interface MergeForwardingDeps extends Pick<ReplicaAccess, 'view' | 'clock
 /** The restore then repeats the merge, without an owner that is known to be down by then. */
 const TIMEOUT_MS = 3_000;
 
-/** The first of these that any owner responds with is the result. The transient ones come first. */
-const PRECEDENCE: readonly number[] = [
-  STATUS.OUTCOME_UNKNOWN,
-  STATUS.UNAVAILABLE,
-  STATUS.BUSY,
-  STATUS.OK,
-  STATUS.EXISTS,
-];
+const TRANSIENT: readonly number[] = [STATUS.OUTCOME_UNKNOWN, STATUS.UNAVAILABLE, STATUS.BUSY];
+/** The first of these that any owner responds with is the result. */
+const PRECEDENCE: readonly number[] = [...TRANSIENT, STATUS.OK, STATUS.EXISTS];
+
+/**
+ * Whether a record is old enough for the cluster to have forgotten a later delete of its key. A
+ * purge then precedes its merge on the same connection, which keeps their order in the log. That
+ * cannot be done in a durable database, whose replicas get the merge from the master.
+ */
+export function mayOutliveDelete(
+  { view, clock }: MergeForwardingDeps,
+  record: RecordCursor,
+): boolean {
+  if (view.topology === undefined || !hasFeature(view.topology, 'purgedHistory')) return false;
+  const isOld = versionTimeMs(record.version()) + TOMBSTONE_GRACE_MS <= clock.nowMs();
+  return isOld && !view.isDurable(record.key());
+}
 
 function resultOf(statuses: readonly number[]): number {
   return PRECEDENCE.find((it) => statuses.includes(it)) ?? statuses[0] ?? STATUS.UNAVAILABLE;
@@ -51,25 +65,44 @@ function send(
 }
 
 /**
- * Takes a frame of merges, and returns those for this node's own keys. Calls `respond` once for
- * each of the others, asynchronously.
+ * Takes a frame of merges and their purges, and passes those for this node's own keys to `submit`,
+ * if there are any. Calls `respond` once for each of the others, asynchronously.
+ *
+ * A purge is not replicated, and an owner without it would delete the key again when it restarts.
+ * So the other owners of an own key get the purge and its merge before this node replicates that.
  */
 export function forwardMerges(
   deps: MergeForwardingDeps,
   frame: Uint8Array,
   respond: (id: number, status: number) => void,
-): Uint8Array {
+  submit: (own: Uint8Array) => void,
+): void {
   const { view } = deps;
   const fence = fenceOf(view, 0, view.topology?.version ?? 0);
-  const own: Uint8Array[] = [];
+  const own = new Map<number, Uint8Array>();
+  let awaited = 1;
+  let transient: number | undefined;
+  const onSent = (status: number): void => {
+    if (TRANSIENT.includes(status)) transient = status;
+    if (--awaited > 0 || own.size === 0) return;
+    if (transient === undefined) submit(Buffer.concat([...own.values()]));
+    else for (const id of own.keys()) respond(id, transient);
+  };
+  let followsPurge = false;
   for (const reader = new RequestReader(frame); reader.next(); ) {
-    const { id, at, end } = reader;
+    const { id, at, end, opcode } = reader;
     const request = frame.subarray(at, end);
-    if (view.owns(reader.key())) own.push(request);
-    else {
-      const owners = view.route(reader.key()).filter((owner) => canReach(deps, owner));
-      send(deps, owners, request, fence, (status) => respond(id, status));
-    }
+    const key = reader.key();
+    const others = () => view.route(key).filter((it) => it.id !== view.self && canReach(deps, it));
+    if (view.owns(key)) {
+      own.set(id, request);
+      const owners = followsPurge || opcode === OP_PURGE ? others() : [];
+      if (owners.length > 0) {
+        awaited++;
+        send(deps, owners, request, fence, onSent);
+      }
+    } else send(deps, others(), request, fence, (status) => respond(id, status));
+    followsPurge = opcode === OP_PURGE;
   }
-  return Buffer.concat(own);
+  onSent(STATUS.OK);
 }

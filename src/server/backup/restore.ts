@@ -123,8 +123,8 @@ export interface RestoreDeps extends Runtime {
   readonly peers?: MergeForwardingDeps | undefined;
   readonly overwritesStrong?: boolean;
   readonly restoresCounters?: boolean;
-  /** Whether this node has a data log and keeps no tombstones. */
-  readonly forgetsDeletes?: boolean;
+  /** Whether a log may have a later delete of the record's key, which the store has forgotten. */
+  readonly mayHaveForgottenDelete?: (record: RecordCursor) => boolean;
   /** Selects the items that were asked for. */
   readonly isSelected?: ((record: RecordCursor) => boolean) | undefined;
   /** Selects the items, in the restore of one node. */
@@ -287,13 +287,18 @@ export class Restore extends Session {
    * not keep a delete that would win over the old version of a merged key after a restart.
    */
   #prepare(record: RecordCursor): void {
-    const { merge, overwritesStrong, forgetsDeletes } = this.#deps;
+    const { merge, overwritesStrong, mayHaveForgottenDelete } = this.#deps;
     const batch = this.#next;
     const id = batch.requests;
     if (batch.isStrong && !merge && !overwritesStrong && record.expiryMs === 0) {
       encodeRequest(batch.writer, strongRead(id, record));
       batch.strongValues.set(id, copyBytes(record.value()));
-    } else if (!batch.isStrong && merge && forgetsDeletes && startsValue(record)) {
+    } else if (
+      !batch.isStrong &&
+      merge &&
+      startsValue(record) &&
+      mayHaveForgottenDelete?.(record)
+    ) {
       const flags = FLAG_VERSION | FLAG_IF_ABSENT;
       encodeRequest(batch.writer, { id, opcode: OP_PURGE, flags, version: 0n, key: record.key() });
     } else return;
@@ -384,9 +389,11 @@ export class Restore extends Session {
     this.#pendingResponses = requests - first;
     this.#retryFrom = Number.POSITIVE_INFINITY;
     const frame = requestsFrom(writer.frame(), first);
-    const isRoutedHere = merge && !isStrong && peers !== undefined;
-    const rest = isRoutedHere ? forwardMerges(peers, frame, this.#onMergeResult) : frame;
-    if (rest.length > 0) pipeline.submit(this, rest);
+    const submit = (own: Uint8Array): void => {
+      if (!this.#ended) pipeline.submit(this, own);
+    };
+    if (merge && !isStrong && peers) forwardMerges(peers, frame, this.#onMergeResult, submit);
+    else submit(frame);
   }
 
   readonly #onMergeResult = (id: number, status: number): void => {

@@ -18,6 +18,7 @@ import type { Principal } from '../../security/principal.js';
 import type { Store } from '../../store/store.js';
 import { Backup, type BackupContents } from '../backup/backup.js';
 import { ClusterItems } from '../backup/clusterItems.js';
+import { mayOutliveDelete } from '../backup/mergeForwarding.js';
 import { PointInTimeReader } from '../backup/pointInTimeReader.js';
 import { Restore } from '../backup/restore.js';
 import { RestoreBuffers } from '../backup/restoreBuffers.js';
@@ -262,7 +263,8 @@ export class BackupRoutes {
       peers,
       overwritesStrong: flags.includes('overwrite_strong'),
       restoresCounters: flags.includes('overwrite_strong') || flags.includes('lost_counters'),
-      forgetsDeletes: log !== undefined && peers === undefined,
+      mayHaveForgottenDelete: (record) =>
+        peers ? mayOutliveDelete(peers, record) : log !== undefined,
       isSelected: restoreSelection(database, prefix),
       isOwn: isPartial ? this.#isOwnItem : undefined,
       maxSkewMs: progress?.maxVersionLeadMs(clock.nowMs()) ?? STANDALONE_MAX_SKEW_MS,
