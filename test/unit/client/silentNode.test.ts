@@ -28,10 +28,12 @@ async function setUp(options: ClientOptions = {}, replicas = 2) {
 }
 
 describe.each(READS)('%s', (_, read) => {
-  test.each([1, 2])('uses a connected node while the owner connects (%d replicas)', async (n) => {
-    const { env, nodes, client, key } = await setUp({}, n);
+  test.each([1, 2])('waits for the owner until connecting is overdue (%d replicas)', async (n) => {
+    const { env, nodes, client, key } = await setUp(SHORT, n);
     track(read(client, key));
     await env.tick();
+    expect(nodes.received('a')).toEqual([]);
+    await env.advance(100);
     expect(nodes.received('a')).toMatchObject([{ key }]);
     nodes.handshake('b');
     track(read(client, key));

@@ -357,6 +357,7 @@ describe('cluster settings', () => {
       weight: 1,
       replicas: 3,
       strategy: 'multi-master',
+      routing: 'master',
       partitioner: 'hash',
       replaceAfterMs: 600_000,
       failureTimeoutMs: 2_000,

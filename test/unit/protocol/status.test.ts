@@ -89,8 +89,9 @@ describe('the specification matches the wire constants', () => {
       const otherNames = [
         command.category === 'read' ? 'KEEP_TTL' : 'WITH_EXPIRY',
         command.category === 'read' ? 'TOMBSTONE' : 'INSPECT',
+        command.name === 'scan' ? 'INSPECT' : 'WITH_LEASES',
         command.name === 'merge' ? 'RETURN_OLD' : 'EDIT_RECORD',
-        ...['RANK', 'WITH_RANK', 'BASE', 'DIGEST'],
+        ...['RANK', 'WITH_RANK', 'BASE', 'DIGEST', 'WITH_AGE'],
         ...(command.name === 'get'
           ? ['LIMIT', 'DELTA', 'INITIAL']
           : ['USAGE', 'OFFER', 'FINGERPRINT']),

@@ -1,6 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { FormatError } from '../../../../src/base/fields.js';
+import { UnsupportedFormatError } from '../../../../src/base/unsupportedFormat.js';
 import { consensusStep } from '../../../../src/cluster/metadata/consensus.js';
 import {
   type ConsensusState,
@@ -122,7 +123,7 @@ describe('message and hard state codecs', () => {
         try {
           decode(bytes);
         } catch (error) {
-          expect(error).toBeInstanceOf(FormatError);
+          if (!(error instanceof UnsupportedFormatError)) expect(error).toBeInstanceOf(FormatError);
         }
       }),
       { numRuns: 3000 },
