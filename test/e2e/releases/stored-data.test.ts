@@ -92,6 +92,9 @@ describe.each(STORED_RELEASES)('the release %s', (release) => {
       await cluster.waitUntilStable();
       await cluster.waitUntilReady();
       await cluster.waitUntilRecovered();
+      // The keys can be listed only after the first repair.
+      const list = () => fetch(`${cluster.at(n).httpUrl}/v1/keys?limit=1`);
+      await expect.poll(async () => (await list()).status).toBe(200);
       await expectContents(cluster.at(n), expected.cluster);
     };
     await startAndRead(0);
