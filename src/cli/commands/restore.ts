@@ -26,7 +26,6 @@ interface RestoreFlags extends ConnectionFlags {
   readonly merge?: boolean;
   readonly prefix?: string;
   readonly overwriteStrong?: boolean;
-  readonly lostCounters?: boolean;
   readonly node?: boolean;
   readonly check?: boolean;
   readonly dataKeyFile?: string;
@@ -55,7 +54,6 @@ forgets a delete at once.
 
 Strong keys always get new versions. One that has changed since the backup is kept, and the exit
 code is 1, because a counter or a fencing token would move back; --overwrite-strong accepts that.
-Likewise, a counter that is missing is restored only with that flag or with --lost-counters.
 A key with a TTL never replaces one, so that a restore takes no lock from its holder.`;
 
 /** Size of one restore request. The node serves other clients between requests. */
@@ -98,7 +96,6 @@ const OUTCOMES = [
   'skipped',
   'strong_restored',
   'strong_kept',
-  'counters_refused',
 ] as const;
 
 /** Whether the node may have written items of a request that failed with `error`. */
@@ -154,11 +151,10 @@ class Upload {
 
   /** Waits while the node runs another restore, which may be the rest of an interrupted one. */
   async #send(body: Uint8Array): Promise<void> {
-    const { merge, node, lostCounters, overwriteStrong = false } = this.#source.shell.flags;
+    const { merge, node, overwriteStrong = false } = this.#source.shell.flags;
     const options = [...(merge ? ['merge'] : []), ...(node ? ['scope=node'] : [])];
     // A node of an earlier release refuses the parameter, instead of overwriting unasked.
     if (this.#hasStrongKeys && !merge && !node) options.push(`overwrite_strong=${overwriteStrong}`);
-    if (lostCounters) options.push('lost_counters');
     const path = `/cache/restore${options.length === 0 ? '' : '?'}${options.join('&')}`;
     const request = { method: 'POST', body };
     this.#isInFlight = true;
@@ -228,7 +224,6 @@ async function restore(shell: Shell<RestoreFlags>, file: string): Promise<void> 
     merge: shell.flags.merge === true,
     evicted,
     overwriteHint: 'add --overwrite-strong, and select them with --prefix',
-    countersHint: 'add --lost-counters',
   });
   printResult(shell, { ...summary, evicted: evicted || undefined }, text);
   if (!shell.flags.json) for (const note of notes) warn(shell, note);
@@ -243,7 +238,6 @@ export function define(command: CliCommand): void {
     .option('--prefix <prefix>', 'restore only the keys with this prefix')
     .option('--merge', 'keep the backup’s versions, so that newer items and deletes win')
     .addOption(overwrite.conflicts(['merge', 'database', 'node']))
-    .option('--lost-counters', 'also restore missing strong counters, which then repeat numbers')
     .option('--node', 'restore only the keys that the node at --url owns')
     .option('--check', 'only verify the backup')
     .option('--data-key-file <file>', 'key file of an encrypted backup')

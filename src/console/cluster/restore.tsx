@@ -31,7 +31,7 @@ async function readEvictions(): Promise<Evictions | undefined> {
 
 async function upload(form: FormData): Promise<RestoreSummary> {
   const query = new URLSearchParams();
-  for (const name of ['database', 'prefix', 'merge', 'overwrite_strong', 'lost_counters'])
+  for (const name of ['database', 'prefix', 'merge', 'overwrite_strong'])
     if (textOf(form, name) !== '') query.set(name, textOf(form, name));
   const options = { method: 'POST', body: form.get('file') as File, isTransfer: true };
   try {
@@ -53,7 +53,6 @@ async function restore(form: FormData): Promise<Outcome> {
     merge: form.has('merge'),
     evicted,
     overwriteHint: 'tick "Overwrite strong keys"',
-    countersHint: 'tick "Restore lost counters"',
   };
   const { text, omissions, notes } = describeRestore(summary, context);
   const details = [
@@ -111,10 +110,6 @@ export function Restore() {
       <Field label="Only this database" name="database" type="number" min={0} max={DATABASES - 1} />
       <Field label="Only keys with this prefix" name="prefix" />
       <Modes />
-      <label className="row">
-        <input type="checkbox" name="lost_counters" value="true" />
-        Restore lost counters, which then repeat their numbers
-      </label>
     </Action>
   );
 }

@@ -475,7 +475,6 @@ export const RestoreSummary = counts('items restored older expired refused').ext
   strong_kept: int
     .optional()
     .describe('The strong keys that were left out, because they now have another value.'),
-  counters_refused: int.optional().describe('The missing strong counters among `refused`.'),
 });
 
 const algorithm = string.describe('`consistent-hashing` or `range`.');

@@ -16,8 +16,6 @@ export interface RestoreContext {
   readonly evicted?: number | undefined;
   /** How the user asks to overwrite strong keys, such as `add --overwrite-strong`. */
   readonly overwriteHint: string;
-  /** How the user asks for missing counters, such as `add --lost-counters`. */
-  readonly countersHint: string;
 }
 
 export interface RestoreOutcome {
@@ -38,7 +36,7 @@ const STRONG_NOTE =
   'that it has issued since, also as fencing tokens';
 
 export function describeRestore(summary: RestoreSummary, context: RestoreContext): RestoreOutcome {
-  const { items, restored, unselected = 0, counters_refused: counters = 0 } = summary;
+  const { items, restored, unselected = 0 } = summary;
   const rest = counted(
     [summary.older, 'not newer than the stored version'],
     [summary.expired, 'expired'],
@@ -48,19 +46,11 @@ export function describeRestore(summary: RestoreSummary, context: RestoreContext
   const kept =
     'strong keys were kept, because they have changed since the backup, and counters or fencing ' +
     `tokens would move back; to set them back, ${context.overwriteHint}`;
-  const lost =
-    'strong counters are missing and were not restored, because they would repeat the numbers ' +
-    'issued since the backup; before their next use, set them to a safe value, or ' +
-    context.countersHint;
   const omissions = [
     ...(items > 0 && unselected === items ? ['the backup has no key that was selected'] : []),
     ...counted(
-      [
-        summary.refused - counters,
-        'rejected as too large, over a quota or with a future timestamp',
-      ],
+      [summary.refused, 'rejected as too large, over a quota or with a future timestamp'],
       [summary.strong_kept, kept],
-      [counters, lost],
     ),
     ...evictionOmissions(context.evicted),
   ];

@@ -16,8 +16,7 @@
  * Strong keys always get new versions, because versions are fencing tokens and must only grow. They
  * replace an existing key only with `overwritesStrong`, since a counter would move back. A key with
  * a TTL never does: it may be a lock, and its old lease would free the lock while the current
- * holder still counts on it. A counter that is missing is only read, unless `restoresCounters` is
- * set, because it would repeat the numbers that it has issued since the backup.
+ * holder still counts on it.
  *
  * A restore is idempotent, so one that has failed is finished by sending the whole backup again.
  */
@@ -64,7 +63,7 @@ import {
 import { BACKUP } from '../../security/principal.js';
 import { forwardMerges, type MergeForwardingDeps } from './mergeForwarding.js';
 import { FRAME_BYTES, type RestoreBuffers } from './restoreBuffers.js';
-import { isCounter, isItem } from './restoreSelection.js';
+import { isItem } from './restoreSelection.js';
 import type { FlowControl } from './streams.js';
 import { STRONG_DEADLINE_MS } from './strongShards.js';
 
@@ -107,8 +106,6 @@ interface Batch {
   readonly preparations: Set<number>;
   /** By the id of a read that precedes the write of a strong key: the backup's value. */
   readonly strongValues: Map<number, Uint8Array>;
-  /** The ids of the reads that take the place of a counter's write. */
-  readonly counterReads: Set<number>;
 }
 
 export interface RestoreFailure {
@@ -122,7 +119,6 @@ export interface RestoreDeps extends Runtime {
   /** Absent if this node is the whole cluster. */
   readonly peers?: MergeForwardingDeps | undefined;
   readonly overwritesStrong?: boolean;
-  readonly restoresCounters?: boolean;
   /** Whether a log may have a later delete of the record's key, which the store has forgotten. */
   readonly mayHaveForgottenDelete?: (record: RecordCursor) => boolean;
   /** Selects the items that were asked for. */
@@ -168,7 +164,6 @@ export class Restore extends Session {
   #unselected = 0;
   #strongRestored = 0;
   #strongKept = 0;
-  #countersRefused = 0;
   /** Final statuses by request id. Counted at the end of the frame, unless they are retried. */
   readonly #outcomes = new Map<number, number>();
 
@@ -229,7 +224,7 @@ export class Restore extends Session {
   }
 
   #add(record: RecordCursor): void {
-    const { merge, clock, isSelected, isOwn, overwritesStrong, restoresCounters } = this.#deps;
+    const { merge, clock, isSelected, isOwn, overwritesStrong } = this.#deps;
     const isRemove = record.kind === 'remove';
     const items = Number(isItem(record));
     if (isSelected?.(record) === false) {
@@ -259,11 +254,8 @@ export class Restore extends Session {
     this.#prepare(record);
     const { writer, requests: id } = this.#next;
     const at = writer.at;
-    const isOnlyRead = isStrong && !restoresCounters && isCounter(record);
     const request = isStrong
-      ? isOnlyRead
-        ? strongRead(id, record)
-        : strongRequest(id, record, merge || !overwritesStrong, nowMs)
+      ? strongRequest(id, record, merge || !overwritesStrong, nowMs)
       : isRemove
         ? removeRequest(id, record, merge, nowMs)
         : cacheRequest(id, record, merge);
@@ -276,7 +268,6 @@ export class Restore extends Session {
       this.#counts.refused += items;
       return;
     }
-    if (isOnlyRead) this.#next.counterReads.add(id);
     this.#next.requests++;
     this.#next.isEarlyPart = record.kind === 'part';
     if (isAlone || writer.at >= FRAME_BYTES) this.#finishFrame();
@@ -291,7 +282,8 @@ export class Restore extends Session {
     const batch = this.#next;
     const id = batch.requests;
     if (batch.isStrong && !merge && !overwritesStrong && record.expiryMs === 0) {
-      encodeRequest(batch.writer, strongRead(id, record));
+      const read = { id, opcode: OP_GET, namespace: NAMESPACE_STRONG, key: record.key() };
+      encodeRequest(batch.writer, { ...read, deadlineMs: STRONG_DEADLINE_MS });
       batch.strongValues.set(id, copyBytes(record.value()));
     } else if (
       !batch.isStrong &&
@@ -335,7 +327,6 @@ export class Restore extends Session {
       isStrong: false,
       preparations: new Set(),
       strongValues: new Map(),
-      counterReads: new Set(),
     };
   }
 
@@ -373,7 +364,6 @@ export class Restore extends Session {
       ...(this.#deps.isSelected && { unselected: this.#unselected }),
       ...(this.#strongRestored > 0 && { strong_restored: this.#strongRestored }),
       ...(this.#strongKept > 0 && { strong_kept: this.#strongKept }),
-      ...(this.#countersRefused > 0 && { counters_refused: this.#countersRefused }),
     });
   }
 
@@ -454,17 +444,12 @@ export class Restore extends Session {
     const { isEarlyPart, isRemove, isStrong, preparations, strongValues } = this.#frame ?? {};
     if (isEarlyPart || preparations?.has(id) || (isRemove && REMOVED.includes(status))) return;
     const differs = strongValues?.has(id - 1) && this.#outcomes.get(id - 1) !== STATUS.OK;
-    const isCounterRead = this.#frame?.counterReads.has(id);
-    if (status === (isCounterRead ? STATUS.OK : STATUS.EXISTS)) {
-      if (differs) this.#strongKept++;
-      else this.#counts.older++;
-    } else if (status === STATUS.OK) {
+    if (status === STATUS.OK) {
       this.#counts.restored++;
       if (isStrong) this.#strongRestored++;
-    } else {
-      this.#counts.refused++;
-      if (isCounterRead) this.#countersRefused++;
-    }
+    } else if (status === STATUS.EXISTS && differs) this.#strongKept++;
+    else if (status === STATUS.EXISTS) this.#counts.older++;
+    else this.#counts.refused++;
   }
 
   override overflow(): void {
@@ -510,11 +495,6 @@ function removeRequest(id: number, record: RecordCursor, merge: boolean, nowMs: 
     key,
     ...fields,
   };
-}
-
-function strongRead(id: number, record: RecordCursor): Request {
-  const fields = { namespace: NAMESPACE_STRONG, deadlineMs: STRONG_DEADLINE_MS };
-  return { id, opcode: OP_GET, key: record.key(), ...fields };
 }
 
 function strongRequest(id: number, record: RecordCursor, keeps: boolean, nowMs: number): Request {

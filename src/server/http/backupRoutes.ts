@@ -30,10 +30,7 @@ import { flagOf, parseDatabaseParameter } from './queryParameters.js';
 import { jsonReply, statusReply } from './replies.js';
 import type { RouteDeps } from './routeDeps.js';
 
-const FLAGS = {
-  backup: ['plain', 'incomplete'],
-  restore: ['merge', 'overwrite_strong', 'lost_counters'],
-};
+const FLAGS = { backup: ['plain', 'incomplete'], restore: ['merge', 'overwrite_strong'] };
 const VALUES = { backup: ['scope'], restore: ['scope', 'database', 'prefix'] };
 const ACCESS_ENDED = 'access has ended';
 const ONLY_THIS_NODE = 'to back up only this node, use --node (?scope=node over HTTP)';
@@ -262,7 +259,6 @@ export class BackupRoutes {
       merge: flags.includes('merge'),
       peers,
       overwritesStrong: flags.includes('overwrite_strong'),
-      restoresCounters: flags.includes('overwrite_strong') || flags.includes('lost_counters'),
       mayHaveForgottenDelete: (record) =>
         peers ? mayOutliveDelete(peers, record) : log !== undefined,
       isSelected: restoreSelection(database, prefix),

@@ -107,26 +107,6 @@ it('restores strong keys into another shard count, and leaves a held lock alone'
   await expectFilled(to);
   expect(await to.strong.get('both')).toBe('later');
 
-  await from.strong.incr('invoice', 144);
-  await run(source, 'backup', file);
-  const invoice = ['restore', file, '--prefix', 'invoice'];
-  for (const flags of [[], ['--merge']])
-    expect(
-      await orlop([...invoice, ...flags, '--url', target.url, '--timeout', '60s']),
-    ).toMatchObject({
-      code: 1,
-      stderr: expect.stringMatching(/incomplete: 1 strong counters are missing.*--lost-counters/),
-    });
-  expect(await to.strong.get('invoice')).toBeUndefined();
-  expect(await run(target, ...invoice, '--lost-counters')).toMatchObject({ restored: 1 });
-  expect(await run(target, ...invoice)).toMatchObject({ restored: 0, older: 1 });
-  await to.strong.incr('invoice', 29);
-  for (const query of ['', '&lost_counters']) {
-    const kept = await post(target, `/cache/restore?prefix=invoice${query}`, await backUp(source));
-    expect(await kept.json()).toMatchObject({ restored: 0, refused: 0, strong_kept: 1 });
-  }
-  expect(await to.strong.get('invoice')).toBe('173');
-
   await Promise.all(KEYS.map((key) => from.strong.set(key, Buffer.alloc(12_000))));
   const refused = await post(target, '/cache/restore?overwrite_strong', await backUp(source));
   expect(await refused.json()).toMatchObject({

@@ -75,8 +75,7 @@ describe.each(STORED_RELEASES)('the release %s', (release) => {
       const flags = ['--resp-port', '0', '--memory', process.env.FIXTURE_MEMORY ?? '64mb'];
       const server = await startTemporaryServer({ flags: [...flags, '--threads', '0'] });
       const key = ['--data-key-file', join(folder, 'data.key')];
-      const options = ['--url', server.url, '--lost-counters', ...key];
-      const restored = await orlop(['restore', join(folder, name), ...options]);
+      const restored = await orlop(['restore', join(folder, name), '--url', server.url, ...key]);
       expect(restored).toMatchObject({ code: 0 });
       expect(await readContents({ server, connect }, false)).toEqual(expected[name]);
     }

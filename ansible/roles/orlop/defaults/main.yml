@@ -40,5 +40,4 @@ orlop_backup_dir: /var/backups/orlop
 orlop_backup_keep: 7
 orlop_backup_seconds: 3600
 orlop_restore_merge: false
-orlop_restore_lost_counters: false
 orlop_restore_overwrite_strong: false

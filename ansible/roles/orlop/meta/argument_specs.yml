@@ -64,7 +64,6 @@ argument_specs:
     options:
       orlop_backup_file: {type: str, required: true}
       orlop_restore_merge: {type: bool}
-      orlop_restore_lost_counters: {type: bool}
       orlop_restore_overwrite_strong: {type: bool}
   rotate:
     short_description: Runs one step of the rotation of a user's API key

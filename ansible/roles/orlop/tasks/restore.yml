@@ -35,7 +35,6 @@
           {{ ['/usr/local/bin/orlop', 'restore', _orlop_staging.path ~ '/backup', '--json',
               '--timeout', '60s'] + _orlop_data_key_flags
              + (['--merge'] if orlop_restore_merge | bool else [])
-             + (['--lost-counters'] if orlop_restore_lost_counters | bool else [])
              + (['--overwrite-strong'] if orlop_restore_overwrite_strong | bool else []) }}
       register: _orlop_restore
       changed_when: true

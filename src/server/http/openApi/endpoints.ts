@@ -436,7 +436,6 @@ const BACKUPS = {
       query('database', 'Only the keys of this database, and no strong keys.', { type: 'integer' }),
       query('prefix', 'Only the keys that start with it.'),
       flag('overwrite_strong', 'Sets existing strong keys back to their values in the backup.'),
-      flag('lost_counters', 'Also restores missing strong counters, which then repeat numbers.'),
     ],
     body: BACKUP,
     responses: { 200: ['All items were processed.', 'RestoreSummary'] },
