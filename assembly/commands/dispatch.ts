@@ -90,7 +90,7 @@ function flagsFor(op: u32): u32 {
     case OP_INCR: return INCR_FLAGS;
     case OP_MERGE: return MERGE_FLAGS;
     case OP_SCAN: return SCAN_FLAGS;
-    case OP_CLEAR:
+    case OP_CLEAR: return FLAG_VERSION;
     case OP_PURGE: return FLAG_VERSION | FLAG_IF_ABSENT;
     case OP_LEASE: return LEASE_FLAGS;
     case OP_FILL: return FILL_FLAGS;
