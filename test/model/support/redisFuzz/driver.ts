@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { DEFAULT_WORK_LIMITS } from '../../../../src/base/workBudget.js';
 import { eventClassesOf } from '../../../../src/config/keyspaceEvents.js';
+import { ChangeReader } from '../../../../src/protocol/changes.js';
 import { FrameWriter } from '../../../../src/protocol/frameWriter.js';
 import { Engine, type TransactionHost } from '../../../../src/redis/engine/engine.js';
 import { constant } from '../../../../src/redis/engine/tableCore.js';
@@ -185,10 +186,12 @@ export class Driver {
     return { outcome, replies };
   }
 
-  /** The keys that the transaction has written so far. */
-  stagedKeys(): Buffer {
+  /** The changes that the transaction has staged so far. Each begins with its kind. */
+  stagedChanges(): Buffer[] {
     const keys = new FrameWriter(64);
     this.engine.listKeys(keys, false);
-    return Buffer.from(keys.frame());
+    const [reader, changes] = [new ChangeReader(keys.frame()), [] as Buffer[]];
+    while (reader.next()) changes.push(Buffer.from(reader.bytes.subarray(reader.at, reader.end)));
+    return changes;
   }
 }

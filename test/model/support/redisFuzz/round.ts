@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { QUOTA_MODES, storedKey } from '../../../../src/base/databases.js';
 import { type Random, seededRandom } from '../../../../src/base/random.js';
 import { slotOfName } from '../../../../src/base/slot.js';
+import { CHANGE_DELETE } from '../../../../src/protocol/changes.js';
 import { isCallPart } from '../../../../src/protocol/commands.js';
 import { RequestReader } from '../../../../src/protocol/requestReader.js';
 import { decodeCall, slotsOf, slotsOffsetOf } from '../../../../src/protocol/resp/call.js';
@@ -324,7 +325,7 @@ export class Round {
     for (const command of commands) {
       const isTight = inputs.oneIn(mode & MODE.ALONE ? 4 : 100);
       const work = isTight ? this.#random.below(60) : WORK_MAX;
-      const staged = driver.stagedKeys();
+      const staged = driver.stagedChanges();
       this.#note(`run in mode ${mode} with ${work} units`, command);
       const result = driver.run(encode(command), mode | (inputs.oneIn(50) ? 0 : MODE.WRITES), work);
       const outcome = this.#saw(result.outcome);
@@ -332,7 +333,8 @@ export class Round {
       if (![DONE, FAILED, SCRIPT, NOT_NOW, ...REJECTED].includes(outcome)) return outcome;
       this.#count(command, outcome === SCRIPT ? '+' : result.replies[0]);
       if (outcome === DONE && engine.row.category === 'write') mayHaveWritten = true;
-      else assert.ok(driver.stagedKeys().equals(staged), 'the command has staged a write');
+      else if (this.#hasDeletedEvicted(staged, outcome)) mayHaveWritten = true;
+      else assert.deepEqual(driver.stagedChanges(), staged, 'the command has staged a write');
       if (!isDisturbed || !inputs.oneIn(6)) continue;
       // Meanwhile, another lane may move, evict or replace what the transaction has read.
       this.trace.push('pause');
@@ -344,6 +346,17 @@ export class Round {
     if (!mayHaveWritten) assert.equal(driver.writes, writes, 'a read or an error has written');
     if (outcome === STATUS) this.trace.push(`status ${engine.current.word(W.STATUS)}`);
     return outcome;
+  }
+
+  /** Even a write that fails deletes a key that it misses, because a log may still have its value. */
+  #hasDeletedEvicted(staged: Buffer[], outcome: number): boolean {
+    const driver = this.#driver;
+    if (outcome !== FAILED || driver.engine.row.category !== 'write') return false;
+    if (this.#feeds.length === 0) return false;
+    const changes = driver.stagedChanges();
+    const added = changes.filter((change) => !staged.some((old) => old.equals(change)));
+    const areDeletes = added.length > 0 && added.every(([kind]) => kind === CHANGE_DELETE);
+    return areDeletes && changes.length === staged.length + added.length;
   }
 
   /** A CALL has whatever bytes its sender likes. */
