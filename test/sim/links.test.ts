@@ -81,14 +81,15 @@ test('with two copies, a broken link loses no edit, and blocks no other change o
 test('a link that keeps failing soon moves no role any more', () => {
   const fleet = new Fleet('abc');
   const { world } = fleet;
-  const versions = Array.from({ length: 6 }, () => {
+  const versions = Array.from({ length: 7 }, () => {
     world.network.fail('connections', addressOf(world.host('a')), addressOf(world.host('b')));
     world.run(7_000);
     world.network.heal();
     world.run(9_000);
     return fleet.node('c').view.topology?.version;
   });
-  expect(new Set(versions.slice(1)).size).toBe(1);
+  // The second wait, of 10 s, can end just before the link fails again. The third is twice as long.
+  expect(new Set(versions.slice(2)).size).toBe(1);
   fleet.expectHealthy('abc');
 });
 
