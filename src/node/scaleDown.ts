@@ -7,14 +7,8 @@
 import { messageOf } from '../base/errors.js';
 import type { Logger } from '../base/logger.js';
 import { sleep, type Timers } from '../base/timers.js';
-import {
-  callApi,
-  field,
-  HttpStatusError,
-  malformed,
-  pauseAfter,
-  readJson,
-} from '../cluster/discovery/httpApi.js';
+import { callApi, field, malformed, readJson } from '../cluster/discovery/httpApi.js';
+import { HttpStatusError, pauseAfter } from '../cluster/discovery/httpStatusError.js';
 import { credentialsOf, namespaceUrl } from '../cluster/discovery/kubernetes.js';
 import type { Decommission } from '../cluster/metadata/decommission.js';
 import type { KubernetesConfig, StatefulSetPod } from '../config/config.js';

@@ -252,7 +252,7 @@ describe('ping, stats and clear', () => {
     expect((await run(['stats'])).stdout).toMatch(/^hit ratio +[\d.]+%: [1-9]/m);
     const text = await run(['stats', '--all']);
     expect(text.code).toBe(0);
-    expect(text.stdout).toMatch(/^server\.version +0\.1\.0$/m);
+    expect(text.stdout).toMatch(new RegExp(`^server\\.version +${VERSION}$`, 'm'));
     expect(Number(/^reads\.hits +(\d+)$/m.exec(text.stdout)?.[1])).toBeGreaterThan(0);
     expect(text.stdout).toMatch(/^Would more memory help this node\? (No|Not known yet)\. /m);
     expect(await json(['stats'])).toMatchObject({ server: { version: VERSION, pid: server.pid } });

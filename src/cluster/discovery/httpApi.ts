@@ -8,6 +8,7 @@ import { tryParseJson } from '../../base/json.js';
 import { retryAfterMs } from '../../base/retryAfter.js';
 import type { Timers } from '../../base/timers.js';
 import { withTrustAnchors } from '../../base/trustAnchors.js';
+import { HttpStatusError } from './httpStatusError.js';
 
 /** The longest response, or line of a stream, in UTF-16 code units. */
 export const MAX_TEXT_LENGTH = 4 * 1024 * 1024;
@@ -26,24 +27,6 @@ export interface ApiRequest {
   readonly signal?: AbortSignal | undefined;
   /** Advice for the operator, added to the error for status 401 or 403. */
   readonly accessHint: string;
-}
-
-/** A response with a status other than 200. */
-export class HttpStatusError extends Error {
-  readonly status: number;
-  /** How long the server wants no further request; 0 if it has not said. */
-  readonly retryAfterMs: number;
-
-  constructor(status: number, accessHint: string, retryAfterMs = 0) {
-    super(`HTTP status ${status}${status === 401 || status === 403 ? `: ${accessHint}` : ''}`);
-    this.status = status;
-    this.retryAfterMs = retryAfterMs;
-  }
-}
-
-/** The pause after a failed request: `usualMs`, unless the server has asked for a longer one. */
-export function pauseAfter(error: unknown, usualMs: number): number {
-  return Math.max(usualMs, error instanceof HttpStatusError ? error.retryAfterMs : 0);
 }
 
 /** Sends a request on a connection of its own, and passes a response with status 200 to `read`. */

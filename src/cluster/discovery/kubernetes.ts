@@ -18,12 +18,12 @@ import {
   type ApiRequest,
   callApi,
   field,
-  HttpStatusError,
   listField,
   malformed,
   readJson,
   readJsonLines,
 } from './httpApi.js';
+import { HttpStatusError } from './httpStatusError.js';
 import {
   PROVIDER_SEEDS_MAX,
   type ProviderDeps,

@@ -10,7 +10,7 @@ import type { Logger } from '../../base/logger.js';
 import type { Runtime } from '../../base/runtime.js';
 import type { Timer, Timers } from '../../base/timers.js';
 import type { SeedSource } from './discovery.js';
-import { pauseAfter } from './httpApi.js';
+import { pauseAfter } from './httpStatusError.js';
 
 /** A few seeds are enough, because gossip spreads the rest. Other sources need room too. */
 export const PROVIDER_SEEDS_MAX = 48;

@@ -1,6 +1,6 @@
 import { setImmediate as tick } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';
-import { HttpStatusError } from '../../../src/cluster/discovery/httpApi.js';
+import { HttpStatusError } from '../../../src/cluster/discovery/httpStatusError.js';
 import { leaveIfScaledDown, type PodFate, podFateOf } from '../../../src/node/scaleDown.js';
 import { ManualTimers } from '../../support/manualTimers.js';
 
