@@ -81,8 +81,6 @@ const SEGMENTS_PER_LANE = 3;
 const PAGES_PER_SEGMENT = 16;
 /** Share of the store that may stay dead: some policies evict rather than reclaim less. */
 const DEAD_SHARE = 0.15;
-/** A store with more than this share free is not considered full. */
-const NOT_FULL_SHARE = 0.1;
 /** Another pass runs only if this share of the initial budget remains. */
 const MIN_PASS_SHARE = 0.03;
 const MAX_PASSES = 8;
@@ -219,12 +217,6 @@ function spareBytes({ segments, memory }: ArenaStats, lanes: number, deadShare: 
 /** Record bytes that the store can take without evicting. */
 const loadBudget = (store: Store, fill: number, deadShare = DEAD_SHARE): number =>
   fill * spareBytes(store.stats(), store.lanes * store.arenas.length, deadShare);
-
-/** Whether enough memory is free that it cannot be the reason for a missing key. */
-function hasSpareMemory(store: Store): boolean {
-  const { total, bytes } = store.stats().segments;
-  return loadBudget(store, 1, 0) > NOT_FULL_SHARE * total * bytes;
-}
 
 /** The interval [sinceMs, beforeMs), in Unix milliseconds. */
 type TimeRange = Pick<LoadTask, 'sinceMs' | 'beforeMs'>;
@@ -525,15 +517,15 @@ class Attempt {
   }
 
   /**
-   * Also sets the version up to which absent keys count as evicted. If memory is not full, peers
-   * may restore any absent key above the evicted ones that compaction has dropped. A database that
-   * was loaded completely lacks only what compaction has dropped.
+   * Also sets the version up to which absent keys count as evicted. That covers all records that
+   * were not loaded, even if memory is left, because a peer may have a value that one has replaced.
+   * A database that was loaded completely lacks only what compaction has dropped.
    */
   restoreVersions(): void {
     const { floor, evicted = 0n } = this.#deps.opened.manifest;
     const maxVersion = this.#totals.maxVersion > floor ? this.#totals.maxVersion : floor;
-    const isFull = this.#knownMs > 0 && (this.#isFullAgain() || !hasSpareMemory(this.store));
-    const known = higherVersion(isFull ? firstVersionAt(this.#knownMs) - 1n : 0n, evicted);
+    const unloaded = this.#knownMs > 0 ? firstVersionAt(this.#knownMs) - 1n : 0n;
+    const known = higherVersion(unloaded, evicted);
     const watermark = known < maxVersion ? known : maxVersion;
     const byDatabase = Array.from({ length: DATABASES }, (_, database) =>
       (this.#wholeDatabases >> database) & 1 && floor < watermark ? floor : watermark,

@@ -439,12 +439,15 @@ describe('a full cluster that evicts its writes during an outage', () => {
     link.close();
   });
 
+  // A kill loses the backlog, so only the keys that the restart loads again are sure to remain.
   it.each([
-    ['SIGTERM', 'new', 'old'],
-    ['SIGKILL', undefined, undefined],
+    ['SIGTERM', false],
+    ['SIGKILL', true],
   ] as const)(
     'leaves no old value behind, although it is stopped by %s',
-    async (signal, ...seen) => {
+    async (signal, mayMiss) => {
+      const seen = async (keys: string[], latest: string) =>
+        new Set((await west.values(keys)).map((value) => (mayMiss ? (value ?? latest) : value)));
       const named = (name: string): string[] => keysOf(`${signal} ${name}`);
       const [changed, deleted, unchanged] = [named('changed'), named('deleted'), named('same')];
       await settle();
@@ -465,9 +468,9 @@ describe('a full cluster that evicts its writes during an outage', () => {
       await east.cluster.at(0).stop(signal);
       await east.cluster.launch(0);
       link.heal();
-      await west.waitForValue(changed, seen[0]);
+      await expect.poll(() => seen(changed, 'new')).toEqual(new Set(['new']));
       await settle();
-      expect(await west.values(unchanged)).toEqual([seen[1]]);
+      expect(await seen(unchanged, 'old')).toEqual(new Set(['old']));
       expect(await west.values(deleted)).toEqual([undefined]);
       expect(await west.values(named('only west'))).toEqual(['west']);
       await withClients([east, west], 2, async (_, inWest) =>

@@ -1,6 +1,7 @@
 /** A node whose memory was not full recovers every key, however long its log is. */
 import { expect, test } from 'vitest';
 import { seededRandom } from '../../../../src/base/random.js';
+import { firstVersionAt } from '../../../../src/base/versionTime.js';
 import { MIB, type Rig } from '../../../support/rig.js';
 import { replayLine, seed } from '../../../support/seed.js';
 import { byTier } from '../../../support/tier.js';
@@ -65,10 +66,11 @@ test.each(byTier({ quick: HISTORIES.slice(0, 1), nightly: [...HISTORIES] }))(
   },
 );
 
-test('does not raise the eviction watermark if memory is not full', async () => {
+test('raises the eviction watermark over unloaded records, even if memory is left', async () => {
   const { log } = writeLog({ share: 0.75, hotShare: 1, stepMs: 20 });
   const { rig, recovered } = await restart(log, {});
   expect(recovered.sinceMs).toBeGreaterThan(0);
   const flags = FLAG.PEEK | FLAG.WITH_META;
-  expect(rig.call({ op: OP.GET, key: 'never there', flags }).cursor).toBe(0n);
+  const { cursor } = rig.call({ op: OP.GET, key: 'never there', flags });
+  expect(cursor).toBe(firstVersionAt(recovered.sinceMs) - 1n);
 });
