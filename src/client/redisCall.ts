@@ -25,7 +25,7 @@ export interface CommandOptions extends Omit<CallOptions, 'retryWrites' | 'nearC
   readonly bytes?: boolean | undefined;
 }
 
-/** What a blocking command waits for. */
+/** The arguments that decide how a blocking command waits. */
 export interface Blocking {
   readonly keys: readonly Key[];
   /** Infinity for no timeout. */

@@ -187,7 +187,7 @@ export class Submitter {
   }
 }
 
-/** What has not been sent yet is then never sent. */
+/** Fails the call when the signal aborts, so that its unsent requests are never sent. */
 function failOnAbort(call: Call, result: Promise<unknown>, signal: AbortSignal): void {
   const stop = onAbort(signal, () => call.fail(signal.reason));
   result.then(stop, stop);

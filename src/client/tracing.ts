@@ -53,7 +53,7 @@ export interface Tracer {
 
 export type Operation = 'getOrSet' | 'getOrSetMany' | 'load' | 'lock' | 'unlock';
 
-/** What an operation is about. A lock has no database. */
+/** The subject of an operation. A lock has no database. */
 export interface Subject {
   readonly key?: Key | undefined;
   readonly database?: number;

@@ -66,7 +66,7 @@ export type LoadOptions = Omit<
 type With<Name extends keyof LoadOptions> = LoadOptions & Record<Name, number | string>;
 type AsyncLoadOptions = With<'staleWhileRevalidate'> | With<'staleIfError'> | With<'hardTimeout'>;
 
-/** What the views of one thread's cache have in common. */
+/** The state that the views of one thread's cache share. */
 export interface CacheSettings {
   readonly runtime: Runtime;
   /** The default of writes; undefined for no expiry. */

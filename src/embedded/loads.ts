@@ -213,7 +213,7 @@ export class Loads {
   ): Promise<unknown> {
     const { promise: handedOver, resolve } = withResolvers<void>();
     const pending = { count: 0, started, handedOver };
-    // Nobody may come to await it.
+    // The value may never be awaited, and its rejection would then be unhandled.
     started.value.catch(ignore);
     let isFirst = true;
     const resume: Loader = (context) => {

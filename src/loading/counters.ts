@@ -14,7 +14,7 @@ export interface NamespaceStats {
   readonly errors: number;
 }
 
-/** What a read of `getOrSet` has found. */
+/** The result of a read by `getOrSet`. */
 export type Found = 'hit' | 'miss' | 'stale';
 
 export class Counters implements NamespaceStats {

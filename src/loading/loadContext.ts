@@ -1,4 +1,4 @@
-/** What a loader gets: a signal, and the means to decide how its value is stored. */
+/** A loader's argument: a signal, and the means to decide how its value is stored. */
 import type { Clock } from '../base/clock.js';
 import type { Ttl } from '../protocol/apiTypes.js';
 import { InvalidArgumentError } from '../protocol/errors.js';

@@ -184,7 +184,7 @@ type HasToJson<T, Depth extends unknown[] = []> = Depth['length'] extends 6
             ? HasToJson<T[keyof T], [...Depth, 0]>
             : false;
 
-/** What a value of the type `T` is read back as: an object with `toJSON` becomes its result. */
+/** The type that a stored `T` is read back as: an object with `toJSON` becomes its result. */
 export type Stored<T> = 0 extends 1 & T ? T : true extends HasToJson<T> ? Converted<T> : T;
 
 /** `Stored<T>`, unless the cache has the type `V` of a serializer or a namespace. */

@@ -1,4 +1,4 @@
-/** What the test's thread and the node's thread tell each other. */
+/** The messages between the test's thread and the node's thread. */
 
 /** Settings of the node. A size is bytes, or a string such as `'16mb'`. */
 export interface TestNodeOptions {

@@ -139,7 +139,7 @@ export class MultiQueue implements Runner {
     if (typeof build !== 'function') throw new InvalidArgumentError(USAGE);
     try {
       const results = build(new Multi(this, this.#scope.ttl));
-      // An async function would otherwise reject with nobody to notice.
+      // An async function would otherwise leave an unhandled rejection.
       if (!Array.isArray(results)) Promise.resolve(results).catch(ignore);
       if (this.#errors.length > 0) throw this.#errors[0];
       if (!Array.isArray(results)) throw new InvalidArgumentError(USAGE);

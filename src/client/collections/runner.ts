@@ -53,7 +53,7 @@ export interface Runner {
   run<T>(method: Method<T>, key: unknown, options: object | undefined, build: Build): Promise<T>;
 }
 
-/** What a client or a namespace adds to its commands. */
+/** The settings that a client or a namespace adds to its commands. */
 export interface CommandScope {
   readonly elements: ElementCodec;
   /** The key with the prefix of its namespace. */

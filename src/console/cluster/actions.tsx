@@ -28,7 +28,7 @@ interface ChangeResponse {
   readonly changes?: number;
 }
 
-/** What the node has to say about a change stays on the screen. */
+/** The node's remarks on a change stay on the screen. */
 async function describe(
   response: Promise<ChangeResponse>,
   done: string,

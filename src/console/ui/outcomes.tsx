@@ -8,7 +8,7 @@ import { Notice } from './states.tsx';
 
 export interface Outcome {
   readonly text: string;
-  /** What was left out and why, or what else the user must know. */
+  /** The omissions and their causes, or other remarks for the user. */
   readonly details?: readonly string[];
   /** Whether the job is done, with nothing left out. */
   readonly isWhole?: boolean;

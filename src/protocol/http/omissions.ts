@@ -1,4 +1,4 @@
-/** What the command line and the console both say when a job has left something out. */
+/** The messages of the command line and the console for a job that has left something out. */
 
 export const HIDDEN_KEYS_NOTE =
   'Some keys are not shown, because your role may not read them: "monitor" alone shows no names.';

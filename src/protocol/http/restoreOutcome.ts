@@ -20,7 +20,7 @@ export interface RestoreContext {
 
 export interface RestoreOutcome {
   readonly text: string;
-  /** What was asked for and not done. Empty if the restore is complete. */
+  /** The parts that were asked for and not done. Empty if the restore is complete. */
   readonly omissions: string[];
   readonly notes: string[];
 }

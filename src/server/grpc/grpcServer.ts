@@ -41,7 +41,7 @@ import { HAS_RESET_LIMITS, RESET_LIMITS, watchResets } from './streamResets.js';
 import { addStrongService } from './strongService.js';
 
 const MAX_CONCURRENT_CALLS = 128;
-/** What a client may send in one round trip. HTTP/2 starts with 64 KiB for both. */
+/** The bytes that a client may send in one round trip. HTTP/2 starts with 64 KiB for both. */
 const CALL_WINDOW_BYTES = 1024 * 1024;
 const CONNECTION_WINDOW_BYTES = 8 * 1024 * 1024;
 /** The limit on a request of the health and reflection services. */

@@ -99,7 +99,7 @@ async function redisStores(port: number): Promise<Stores> {
   };
 }
 
-/** What the frameworks have in common. */
+/** The calls that all frameworks have. */
 interface Values {
   get(): Promise<unknown>;
   set(value: string): Promise<unknown>;

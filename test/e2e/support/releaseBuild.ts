@@ -10,7 +10,7 @@ import { git, PREVIOUS_RELEASE } from '../../support/releases.js';
 
 const MAIN = join('dist', 'src', 'main.js');
 const LOCK_FILE = 'package-lock.json';
-/** What a node, the command line and the client need. */
+/** The build targets that a node, the command line and the client need. */
 const TARGETS = ['release', 'lua', 'bundle', 'javascript'];
 
 const run = promisify(execFile);
