@@ -348,7 +348,7 @@ export class Round {
     return outcome;
   }
 
-  /** Even a write that fails deletes a key that it misses, because a log may still have its value. */
+  /** Even a failed write deletes a key that it misses, because a log may still have its value. */
   #hasDeletedEvicted(staged: Buffer[], outcome: number): boolean {
     const driver = this.#driver;
     if (outcome !== FAILED || driver.engine.row.category !== 'write') return false;
