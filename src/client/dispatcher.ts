@@ -111,7 +111,7 @@ export class Dispatcher implements RequestSink, ConnectionOwner {
     this.keepalive = new Keepalive(context, this.#inFlight, this.connection, observer);
     this.#renewal = new LoginRenewal(context, this.connection);
     let isStarted = false;
-    // If the constructor is interrupted, nobody owns the connection, and it would retry for ever.
+    // If the constructor is interrupted, the connection has no owner, and would retry for ever.
     microtasks.soon(() => isStarted || this.connection.stop());
     this.connection.start();
     isStarted = true;

@@ -1,5 +1,5 @@
 /**
- * What the calls of a client or a namespace have in common: the prefix of their keys, their
+ * The shared settings of a client or a namespace: the prefix of their keys, their
  * serializer and defaults, and the parts that send them. All views of a client share its
  * connections.
  */

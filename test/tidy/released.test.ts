@@ -1,5 +1,5 @@
 /**
- * What a release has written is final. The golden tests fail when a layout changes, and these fail
+ * The output of a release is final. The golden tests fail when a layout changes, and these fail
  * when the golden files are then written again, because they compare them with the history.
  */
 import { readdirSync, readFileSync } from 'node:fs';

@@ -1,5 +1,5 @@
 /**
- * What the typed methods of collections have in common. Each is one Redis command, so it is atomic
+ * The shared path of the typed methods of collections. Each is one Redis command, so it is atomic
  * and works on the same data as a Redis client. A runner sends it, by itself or within a `multi`.
  *
  * An absent key is an empty collection, and removing the last element deletes the key. A key of

@@ -8,7 +8,7 @@ import { Store } from '../store.js';
 
 const STORAGE_KEY = 'orlop-authorization';
 const TIMEOUT_MS = 20_000;
-const HEARTBEAT_PATIENCE_MS = 2000;
+const HEARTBEAT_TIMEOUT_MS = 2000;
 
 /** The `Authorization` header: null before login, and empty if none is needed. */
 export const authorization = new Store(sessionStorage.getItem(STORAGE_KEY));
@@ -66,7 +66,7 @@ async function send(path: string, options: RequestOptions): Promise<Response> {
 
 /** A frozen node keeps its connections, and other requests may be slow for good reasons. */
 export async function sendHeartbeat(signal: AbortSignal): Promise<void> {
-  const timer = systemTimers.after(HEARTBEAT_PATIENCE_MS, () => isConnected.set(false));
+  const timer = systemTimers.after(HEARTBEAT_TIMEOUT_MS, () => isConnected.set(false));
   try {
     await (await send('/console/login.json', { signal })).text();
   } finally {
