@@ -1,4 +1,4 @@
-# The Orlop server; see docs/deployment/docker.md.
+# The Orlop server; see docs/operating/install.md.
 #
 # Node 22 is the newest version for which npm has the native listener, which also needs glibc.
 ARG BASE_IMAGE=docker.io/library/node:22-bookworm-slim

@@ -5,7 +5,7 @@ import { hasAllVariants, tier } from './test/support/tier.js';
 import { VARIANT_FILES } from './test/variants.js';
 
 // A test's path says what it needs, and so to which project it belongs. `npm test` runs `unit` and
-// `smoke`, and `.ci/run` groups the projects into parts: see docs/testing.md.
+// `smoke`, and `.ci/run` groups the projects into parts: see docs/internals/testing.md.
 
 /** Test files by their names under `folder`. One that was renamed must not drop out unnoticed. */
 function filesIn(folder: string, ...names: string[]): string[] {

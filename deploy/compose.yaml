@@ -1,4 +1,4 @@
-# Three nodes with Prometheus and Grafana on one machine; see docs/deployment/docker.md.
+# Three nodes with Prometheus and Grafana on one machine; see docs/operating/install.md.
 #
 #   docker build --tag orlop .
 #   docker compose --file deploy/compose.yaml up --detach

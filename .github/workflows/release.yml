@@ -1,4 +1,4 @@
-# Publishes the npm packages, the image and the chart; see docs/deployment/releasing.md.
+# Publishes the npm packages, the image and the chart; see CONTRIBUTING.md.
 name: Release
 
 on:

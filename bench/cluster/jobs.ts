@@ -90,7 +90,7 @@ const LIBRARIES = {
   },
 } satisfies Record<string, OpenQueue>;
 
-/** The flags of docs/guides/job-queues.md. */
+/** The flags of docs/guides/databases.md. */
 export function queueFlags(quotaMb: number): string[] {
   return ['--unsharded-databases', `${DATABASE}`, '--quota', `${DATABASE}=${quotaMb}mb:noeviction`];
 }

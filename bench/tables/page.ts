@@ -10,7 +10,7 @@ import type { Published } from './published.js';
 /** The pages that contain generated tables. */
 export const PAGES = [
   'README.md',
-  'docs/guides/benchmarks.md',
+  'docs/reference/benchmarks.md',
   'docs/internals/memory.md',
 ] as const;
 

@@ -2,7 +2,7 @@
 AWSTemplateFormatVersion: "2010-09-09"
 Description: >-
   Hosts for an Orlop cluster in three availability zones, and the inventory with which the Ansible
-  playbooks install it. See docs/deployment/cloudformation.md.
+  playbooks install it. See docs/operating/ansible.md.
 
 Metadata:
   cfn-lint:

@@ -1,5 +1,5 @@
 # Generated from deploy/helm/orlop by `npm run generate -- manifests`. Do not edit.
-# The namespace and the Secrets must exist: see docs/guides/production.md.
+# The namespace and the Secrets must exist: see docs/production.md.
 ---
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy

@@ -1,4 +1,4 @@
-# Example firewall rules for examples/config/prod.yaml. All keys: docs/security.md.
+# Example firewall rules for examples/config/prod.yaml. All keys: docs/operating/security.md.
 allow: [127.0.0.0/8, "::1", 10.0.0.0/8, 172.16.0.0/12, 192.168.0.0/16, "fc00::/7"]
 # trusted-proxies: [10.0.0.5]
 

@@ -36,7 +36,7 @@ resp-reads: master
 # auto uses uWebSockets.js if it loads and Node's sockets otherwise; native requires it.
 listener: auto
 
-# ---- Security (docs/security.md) ----------------------------------------------------------------
+# ---- Security (docs/operating/security.md) ------------------------------------------------------
 # These files are reloaded when they change. Use certificates from your own CA.
 tls-cert: secrets/server.pem
 tls-key: secrets/server-key.pem
@@ -203,7 +203,7 @@ fsync: everysec
 #   openssl rand -base64 32 > /run/secrets/orlop-cluster
 # cluster-key-file: /run/secrets/orlop-cluster
 
-# Clusters in other regions to replicate with, as NAME=URL,... (docs/guides/regions.md). The file
+# Clusters in other regions to replicate with, as NAME=URL,... (docs/operating/regions.md). The file
 # holds one NAME=KEY per line, for each remote cluster whose cluster key differs from this one's.
 # remote: us=wss://us-1.example.com:7700,wss://us-2.example.com:7700
 # remote-key-file: /run/secrets/orlop-remotes

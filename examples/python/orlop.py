@@ -1,4 +1,4 @@
-"""A small client that sends each key to its node, written from docs/api/websocket.md.
+"""A small client that sends each key to its node, written from docs/reference/wire.md.
 
 It has one request in flight, and is for one thread. On Debian it needs:
 

@@ -1,6 +1,6 @@
 /*
  * The Thrift interface of Orlop's cache. Connect to `--thrift-port` with the framed transport and
- * the binary or the compact protocol. docs/api/thrift.md has examples and the limits.
+ * the binary or the compact protocol. docs/reference/rpc.md has examples and the limits.
  *
  * Rules for changing this file:
  * - `set` and `delete` are reserved in Thrift or in target languages, hence `put` and `remove`.

@@ -1,6 +1,6 @@
 /**
  * Changes the settings of this node and of its peers. Each node validates, applies and audits a
- * change by itself, and keeps it only in memory. See docs/guides/configuration.md.
+ * change by itself, and keeps it only in memory. See docs/reference/settings.md.
  */
 import { messageOf } from '../base/errors.js';
 import { ignore } from '../base/ignore.js';

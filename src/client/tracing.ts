@@ -1,4 +1,4 @@
-/** The messages of a client's tracing channels. None holds a value (docs/guides/tracing.md). */
+/** The messages of a client's tracing channels. None holds a value (docs/guides/adapters.md). */
 import type { Key } from '../protocol/apiTypes.js';
 import type { Request } from '../protocol/request.js';
 import type { Batch } from './batchCall.js';

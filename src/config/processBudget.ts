@@ -5,7 +5,7 @@
  *   limit = items + runtime + lanes + queues
  *
  * Items, runtime and lanes have fixed sizes. The queues share the rest, and each kind has its own
- * response to being full. docs/guides/scaling.md lists them.
+ * response to being full. docs/operating/sizing.md lists them.
  */
 import {
   DEFAULT_MAX_VALUE_BYTES,

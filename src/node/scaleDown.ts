@@ -1,5 +1,5 @@
 /**
- * Decommissions a stopping node whose StatefulSet was scaled down (docs/deployment/kubernetes.md).
+ * Decommissions a stopping node whose StatefulSet was scaled down (docs/operating/kubernetes.md).
  * The kubelet sends the same signal for a restart, so the node reads the StatefulSet. When in doubt
  * it stays a member: it then keeps its data, and the cluster replaces it after `replace-after` if
  * it does not return.

@@ -1,6 +1,6 @@
 /**
  * One thread's requests as they arrive, for `orlop monitor`, the console and MONITOR
- * (docs/guides/monitoring.md).
+ * (docs/operating/monitoring.md).
  *
  * A viewer polls. Its first poll opens a subscription, and each one takes what has been kept since
  * the last: all matching requests, or a uniform sample of them (Vitter's algorithm R). So a slow

@@ -1,5 +1,5 @@
 /**
- * Constants of wire protocol version 1. `docs/api/websocket.md` and
+ * Constants of wire protocol version 1. `docs/reference/wire.md` and
  * `docs/internals/protocol.md` are the specification, and tests check their vectors.
  * All integers are little-endian.
  *

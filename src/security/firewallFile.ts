@@ -1,4 +1,4 @@
-/** The format of `firewall-file`, as described in docs/security.md. */
+/** The format of `firewall-file`, as described in docs/operating/security.md. */
 import type { z } from 'zod';
 import { MAX_MAX_WORK, MIN_MAX_WORK } from '../base/workBudget.js';
 import {

@@ -1,4 +1,4 @@
-/** The format of `users-file`, as described in docs/security.md. */
+/** The format of `users-file`, as described in docs/operating/security.md. */
 
 import { z } from 'zod';
 import { DATABASES } from '../base/databases.js';

@@ -1,6 +1,6 @@
 /**
  * The slot table: the placement of a topology in finished form, for clients that do not compute
- * it. It is sent as JSON, so that they can skip what they do not know (`docs/api/websocket.md`).
+ * it. It is sent as JSON, so that they can skip what they do not know (`docs/reference/wire.md`).
  *
  * It lists the owners that have the data, which during a migration are the previous ones. It
  * follows from the topology alone, so one version has the same table on every node.

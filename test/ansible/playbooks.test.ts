@@ -137,7 +137,7 @@ describe('site.yml', () => {
     await onEach(FIRST, 'systemctl is-active chrony; systemctl is-enabled orlop');
   });
 
-  it('gives the application the queue of docs/guides/production.md', async () => {
+  it('gives the application the queue of docs/production.md', async () => {
     const example = packageFile('ansible', 'inventory', 'group_vars', 'orlop', 'vars.yml');
     expect(parse(readFileSync(example, 'utf8'))).toEqual(RECIPE);
     const [password, tls] = [await viewSecret('api-keys/app'), await clientTls()];
@@ -645,9 +645,9 @@ describe('orlop_tls_mode: plaintext', () => {
   });
 });
 
-describe('docs/deployment/ansible.md', () => {
+describe('docs/operating/ansible.md', () => {
   it('has a table row for every variable', () => {
-    const page = readFileSync(packageFile('docs', 'deployment', 'ansible.md'), 'utf8');
+    const page = readFileSync(packageFile('docs', 'operating', 'ansible.md'), 'utf8');
     const names = readdirSync(packageFile('ansible', 'roles')).flatMap((role) => {
       const specs = packageFile('ansible', 'roles', role, 'meta', 'argument_specs.yml');
       return readFileSync(specs, 'utf8').match(new RegExp(`\\b${role}_\\w+(?=:)`, 'g')) ?? [];

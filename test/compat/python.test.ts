@@ -93,7 +93,7 @@ it('runs the example', async () => {
 });
 
 it('matches the vectors of slots and of ranges', async () => {
-  const page = readFileSync(packageFile('docs', 'api', 'websocket-vectors.md'), 'utf8');
+  const page = readFileSync(packageFile('docs', 'reference', 'vectors.md'), 'utf8');
   const slots = [...page.matchAll(/^\| `([^`]+)` \| (\d+) \|$/gm)];
   expect(slots).not.toEqual([]);
   for (const [, key, slot] of slots) expect(await python(`orlop.slot_of(b'${key}')`)).toBe(slot);

@@ -178,7 +178,7 @@ class Release {
   }
 }
 
-describe('the recipe of docs/guides/production.md', () => {
+describe('the recipe of docs/production.md', () => {
   let release: Release;
   const keys = keysOf('kept');
   const exec = (command: string): Promise<string> => {

@@ -211,7 +211,7 @@ describe('the services of Compose', () => {
     expect(await orlopIn('orlop-2', 'get', 'greeting', '--level=quorum')).toBe('hello');
   });
 
-  it('in docs/guides/production.md form a secured cluster with a durable queue', async () => {
+  it('in docs/production.md form a secured cluster with a durable queue', async () => {
     const read = (file: string): string => readFileSync(join(folder, file), 'utf8').trim();
     for (const name of RECIPE_NODES) await start(name);
     for (const name of RECIPE_NODES) await untilHealthy(name);

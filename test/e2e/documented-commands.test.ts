@@ -17,7 +17,7 @@ const COVERED_ELSEWHERE: Readonly<Record<string, string>> = {
 };
 
 const readme = commandsOf(readFileSync(packageFile('README.md'), 'utf8'));
-const tutorial = commandsOf(readFileSync(packageFile('docs', 'guides', 'tutorial.md'), 'utf8'));
+const tutorial = commandsOf(readFileSync(packageFile('docs', 'tutorial.md'), 'utf8'));
 
 /** Runs `npm start` as if in a second terminal, in place of the previous one. */
 function inSecondTerminal(script: string, log: string): PageCommand[] {

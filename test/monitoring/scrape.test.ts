@@ -178,7 +178,7 @@ describe('a cluster that Prometheus scrapes', () => {
       expect.objectContaining({
         annotations: {
           summary: 'Prometheus cannot scrape c of test.',
-          runbook_url: 'docs/guides/runbook.md#orlopnodedown',
+          runbook_url: 'docs/operating/runbook.md#orlopnodedown',
         },
       }),
     );

@@ -1,8 +1,8 @@
-/** The recipes of docs/guides/production.md, for the suites that run them. */
+/** The recipes of docs/production.md, for the suites that run them. */
 import { readFileSync } from 'node:fs';
 import { packageFile } from '../../src/base/packageRoot.js';
 
-const GUIDE = readFileSync(packageFile('docs', 'guides', 'production.md'), 'utf8');
+const GUIDE = readFileSync(packageFile('docs', 'production.md'), 'utf8');
 
 /** The text under a heading of the second level. */
 export function sectionOf(title: string): string {

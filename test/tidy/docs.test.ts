@@ -60,7 +60,7 @@ describe('the troubleshooting guide', () => {
     const source = sourcesMatching(/^src\/.*\.ts$/)
       .map(({ text }) => text.replace(/['"`] \+\s+['"`]/g, ''))
       .join('\n');
-    const cells = matchesIn('docs/guides/troubleshooting.md', /^\| `[^|]+/gm);
+    const cells = matchesIn('docs/operating/troubleshooting.md', /^\| `[^|]+/gm);
     const messages = cells.flatMap((cell) => cell.split('`').filter((_, at) => at % 2 === 1));
     const parts = messages.flatMap((message) => message.split(/ ?…[:;]? ?/));
     const missing = parts.filter((part) => !source.includes(part));
@@ -135,7 +135,7 @@ describe('the in-process cache guide', () => {
 
 describe('the command line guide', () => {
   it('lists every exit code', () => {
-    const { text } = sourceAt('docs/guides/cli.md');
+    const { text } = sourceAt('docs/reference/cli.md');
     for (const code of Object.values(EXIT)) {
       expect(text).toMatch(new RegExp(`^\\| ${code} \\|`, 'm'));
     }
@@ -143,7 +143,7 @@ describe('the command line guide', () => {
 });
 
 describe('the configuration guide', () => {
-  const page = 'docs/guides/configuration.md';
+  const page = 'docs/reference/settings.md';
 
   // The script runs this test with --update, which rewrites the page.
   it('is up to date (npm run generate -- docs)', async () => {
@@ -158,7 +158,7 @@ describe('the configuration guide', () => {
 
 describe('the overview of the protocols', () => {
   it('has the current status table (npm run generate -- docs)', async () => {
-    const page = 'docs/api/README.md';
+    const page = 'docs/reference/rpc.md';
     const rows = STATUSES.map(({ name, code, http, grpc, message }) => [
       `\`${name}\``,
       `${code}`,
@@ -175,7 +175,7 @@ describe('the overview of the protocols', () => {
 
 describe('the list of Redis commands', () => {
   it('has the current command table (npm run generate -- docs)', async () => {
-    const page = 'docs/api/redis-commands.md';
+    const page = 'docs/reference/redis-commands.md';
     const rows = describeCommands(SERVER_COMMANDS)
       .sort((a, b) => a.group.localeCompare(b.group, 'en'))
       .map(({ name, group, category, summary }) => [

@@ -5,7 +5,7 @@ import { ALERT_CASES } from '../monitoring/alertCases.js';
 import { ALERT_RULES } from '../monitoring/alertRules.js';
 import { sourceAt } from './support/sources.js';
 
-const RUNBOOK = 'docs/guides/runbook.md';
+const RUNBOOK = 'docs/operating/runbook.md';
 
 describe('every alert', () => {
   const names = ALERT_RULES.map(({ alert }) => alert);

@@ -12,7 +12,7 @@ import { nodesOf } from './support/syntax.js';
 
 const MAX_WORDS = 4000;
 const BITS = [...Array(16).keys()];
-const clientPage = sourceAt('docs/api/websocket.md').text;
+const clientPage = sourceAt('docs/reference/wire.md').text;
 
 /** The properties of all interfaces in a source file. */
 function propertiesIn(path: string): string[] {

@@ -1,4 +1,4 @@
-# docs/deployment/kubernetes.md explains these values. The chart creates no Secrets.
+# docs/operating/kubernetes.md explains these values. The chart creates no Secrets.
 
 # Number of nodes. Lowering it decommissions the highest ones; 0 stops all and keeps the cluster.
 replicaCount: 3
@@ -45,7 +45,7 @@ tls:
   # With clientAuth required: a Secret with tls.crt and tls.key for probes, backups and Prometheus.
   clientSecretName: ""
 
-# Settings of the nodes, as in docs/guides/configuration.md. A change restarts them one by one.
+# Settings of the nodes, as in docs/reference/settings.md. A change restarts them one by one.
 # `memory` defaults to two thirds of what resources.limits.memory has beyond 192 MiB, and `threads`
 # to resources.requests.cpu, rounded up.
 config:
@@ -170,7 +170,7 @@ serviceMonitor:
 prometheusRule:
   # The alerts cover every Orlop cluster that a Prometheus scrapes: enable them in one release.
   enabled: false
-  # Where you publish docs/guides/runbook.md.
+  # Where you publish docs/operating/runbook.md.
   runbookUrl: ""
   labels: {}
 

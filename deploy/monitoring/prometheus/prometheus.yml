@@ -1,4 +1,4 @@
-# Scrapes one Orlop cluster and evaluates its alerts; see docs/guides/monitoring.md.
+# Scrapes one Orlop cluster and evaluates its alerts; see docs/operating/monitoring.md.
 # Paths are relative to this file.
 global:
   evaluation_interval: 15s

@@ -26,7 +26,7 @@ const EXAMPLES = `Examples:
   orlop serve --resp-port 6379                also for Redis clients
   orlop serve --nodes 3                       a cluster of three on this machine, see orlop dev
   orlop serve --config orlop.yaml --name cache-1 --host 10.0.0.1
-                                              one node of a cluster, see docs/guides/production.md
+                                              one node of a cluster, see docs/production.md
 
 "orlop config" takes the same flags and shows the settings; with --check it lists their problems.
 SIGTERM and SIGINT drain in-flight requests and exit with 0. A further one exits immediately.

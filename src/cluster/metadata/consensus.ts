@@ -14,7 +14,7 @@
  *
  * A node that lost its hard state has a new instance id, so it is not an acceptor under its old
  * name until it is readmitted. (During bootstrap no instance ids are known yet, so a diskless seed
- * that restarts counts as a new node. See docs/guides/cluster.md.)
+ * that restarts counts as a new node. See docs/operating/cluster.md.)
  *
  * A member changes its cluster in only one way: a one-node cluster is told to dissolve itself, and
  * discards its topology once another cluster has admitted it. That abandons no other member:

@@ -1,7 +1,7 @@
 /**
  * A bounded queue between the logger and one sink. The logger never waits: a sink has one batch at
  * a time, and when the queue is full its oldest lines are dropped and counted
- * (docs/guides/monitoring.md).
+ * (docs/operating/monitoring.md).
  */
 import { messageOf } from '../../base/errors.js';
 import type { Timer, Timers } from '../../base/timers.js';

@@ -1,6 +1,6 @@
 /**
- * One thread's record of client requests (docs/guides/monitoring.md). A request is counted once, on
- * the thread where it arrives, when its response is sent. The pipeline does that for the sessions
+ * One thread's record of client requests (docs/operating/monitoring.md). A request is counted once,
+ * on the thread where it arrives, when its response is sent. The pipeline does that for sessions
  * that have a `protocol`. HTTP and the Redis port, whose requests are not native ones, do it
  * themselves:
  *

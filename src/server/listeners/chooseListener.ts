@@ -56,7 +56,7 @@ export async function loadListener(name: ListenerName): Promise<ListenerFactory>
   const loaded = name === 'portable' ? PORTABLE : await loadNative();
   if ('name' in loaded) return loaded;
   throw new InputError(
-    `cannot use --listener native: ${loaded.reason}; use auto, or see docs/guides/node-versions.md`,
+    `cannot use --listener native: ${loaded.reason}; use auto, or see docs/operating/install.md`,
   );
 }
 

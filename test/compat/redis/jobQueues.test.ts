@@ -23,7 +23,7 @@ const SHARDED = 3;
 const JOBS = 10_000;
 const LONG = { timeout: 600_000 };
 
-const GUIDE = readFileSync(packageFile('docs', 'guides', 'job-queues.md'), 'utf8');
+const GUIDE = readFileSync(packageFile('docs', 'guides', 'databases.md'), 'utf8');
 const [SERVE, ...EXAMPLES] = commandsOf(GUIDE);
 
 const folder = tempDir();

@@ -1,5 +1,5 @@
 /**
- * Follows the command-line recipe of docs/guides/production.md, and runs its application. The three
+ * Follows the command-line recipe of docs/production.md, and runs its application. The three
  * machines are addresses of one network namespace, each with a copy of the directory `node`.
  */
 import { expect, it } from 'vitest';

@@ -102,7 +102,7 @@ it("with the guide's settings, redis-py 7.4 and Celery 5.6 try a stopped sentine
   const bin = await condaTools('celery', ['celery=5.6.3', 'redis-py=7.4.0']);
   const server = await startServer({ flags: ['--resp-port', '0', '--unsharded-databases', '2'] });
   onTestFinished(async () => void (await server.stop('SIGKILL')));
-  const guide = readFileSync(packageFile('docs', 'api', 'redis.md'), 'utf8');
+  const guide = readFileSync(packageFile('docs', 'reference', 'redis.md'), 'utf8');
   const settings = /```python\n(from celery .*?)```/s.exec(guide)?.[1] ?? '';
   let attempts = 0;
   const stopped = createServer().on('connection', (socket) => {

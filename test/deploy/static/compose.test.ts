@@ -41,7 +41,7 @@ it('adds a Redis port to each node with compose.redis.yaml', async () => {
   }
 });
 
-it('gives the nodes of docs/guides/production.md a valid configuration', async () => {
+it('gives the nodes of docs/production.md a valid configuration', async () => {
   const folder = tempDir();
   const { environment = {} } = (await recipeServices(folder))['cache-1'] ?? {};
   const local = Object.entries(environment).map(([name, value]) => [

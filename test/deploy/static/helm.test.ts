@@ -38,7 +38,7 @@ describe('generated files are up to date (npm run generate -- manifests)', () =>
   it('the plain manifests', async () => {
     const header =
       '# Generated from deploy/helm/orlop by `npm run generate -- manifests`. Do not edit.\n' +
-      '# The namespace and the Secrets must exist: see docs/guides/production.md.\n';
+      '# The namespace and the Secrets must exist: see docs/production.md.\n';
     const helmOnly = /^(# Source:| *helm\.sh\/chart:| *app\.kubernetes\.io\/managed-by:|$)/;
     const manifests = await helm([...TEMPLATE, '--no-hooks'], RECIPE_VALUES);
     const lines = manifests.split('\n').filter((line) => !helmOnly.test(line));
@@ -61,7 +61,7 @@ describe('the chart', () => {
 
   it("has the project's alerts in its PrometheusRule", async () => {
     const { runbookUrl } = EVERYTHING.prometheusRule;
-    const expected = parse(alerts.replaceAll('docs/guides/runbook.md', runbookUrl));
+    const expected = parse(alerts.replaceAll('docs/operating/runbook.md', runbookUrl));
     expect(await specOf('PrometheusRule', EVERYTHING)).toEqual(expected);
   });
 

@@ -38,7 +38,7 @@ export function composeServices(...overrides: string[]): Promise<Record<string, 
   return servicesOf(['compose.yaml', ...overrides].map((name) => packageFile('deploy', name)));
 }
 
-/** Writes the files of the recipe in docs/guides/production.md, and returns its services. */
+/** Writes the files of the recipe in docs/production.md, and returns its services. */
 export async function recipeServices(folder: string): Promise<Record<string, Service>> {
   const [createSecrets, composeFile = ''] = blocksOf('Compose');
   const script = [

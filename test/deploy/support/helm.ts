@@ -9,7 +9,7 @@ import { blocksOf } from '../../support/productionGuide.js';
 
 export const CHART = packageFile('deploy', 'helm', 'orlop');
 export const MINIMAL_VALUES = packageFile('test', 'deploy', 'support', 'minimalValues.yaml');
-/** The values of the recipe in docs/guides/production.md. */
+/** The values of the recipe in docs/production.md. */
 export const RECIPE_VALUES: object = parse(blocksOf('Helm')[1] ?? '');
 
 export const helmBin = (): Promise<string> => condaTools('helm', ['kubernetes-helm=4.2.0']);

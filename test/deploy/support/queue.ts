@@ -1,4 +1,4 @@
-/** Checks that a deployment has the durable queue of docs/guides/production.md. */
+/** Checks that a deployment has the durable queue of docs/production.md. */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { ConnectionOptions } from 'node:tls';

@@ -1,4 +1,4 @@
-// useQueue.mjs OPTIONS: uses the queue database of docs/guides/production.md as a library would,
+// useQueue.mjs OPTIONS: uses the queue database of docs/production.md as a library would,
 // with the options of ioredis in the JSON file OPTIONS, and prints what it saw. It leaves no key.
 import { readFileSync } from 'node:fs';
 import { Redis } from 'ioredis';

@@ -1,4 +1,4 @@
-/** Renders the tables in `docs/guides/configuration.md` from the settings in `src/config`. */
+/** Renders the tables in `docs/reference/settings.md` from the settings in `src/config`. */
 import { markdownTable } from '../../../bench/tables/page.js';
 import { planMemory } from '../../../src/config/processBudget.js';
 import {

@@ -12,7 +12,7 @@ import {
 } from '../../../src/protocol/status.js';
 import * as wire from '../../../src/protocol/wire.js';
 
-const clientPage = readFileSync(packageFile('docs', 'api', 'websocket.md'), 'utf8');
+const clientPage = readFileSync(packageFile('docs', 'reference', 'wire.md'), 'utf8');
 const spec = clientPage + readFileSync(packageFile('docs', 'internals', 'protocol.md'), 'utf8');
 
 describe('the status table', () => {
@@ -23,7 +23,7 @@ describe('the status table', () => {
     expect(new Set(STATUSES.map((row) => row.name)).size).toBe(codes.length);
   });
 
-  test('has the codes and the effects that docs/api/websocket.md gives', () => {
+  test('has the codes and the effects that docs/reference/wire.md gives', () => {
     const section = /^## Statuses$(.*?)^## /ms.exec(clientPage)?.[1] ?? '';
     const listed = section.split('\n').flatMap((line) => {
       const outcome = line.includes('| unknown |') ? 'unknown' : 'none';

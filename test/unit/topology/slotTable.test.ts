@@ -45,7 +45,7 @@ function* history(first: Topology): Iterable<Topology> {
   yield apply({ kind: 'commit', version: topology.version });
 }
 
-/** The names of a key's owners, found as `docs/api/websocket.md` says. */
+/** The names of a key's owners, found as `docs/reference/wire.md` says. */
 function lookUp({ nodes, databases, slots, ranges }: SlotTable, database: number, name: string) {
   const slot = databases[database]?.slot ?? slotOfName(textBytes(name));
   const hex = Buffer.from(storedKey(database, textBytes(name))).toString('hex');

@@ -14,7 +14,7 @@ import { layout, member } from '../cluster/support/clusters.js';
 import { bytesOf, fieldOf, numberOf, vectorsOf } from '../protocol/support/vectors.js';
 
 const PAGES = ['internals/cluster.md'];
-const slotPage = readFileSync(packageFile('docs', 'api', 'websocket-vectors.md'), 'utf8');
+const slotPage = readFileSync(packageFile('docs', 'reference', 'vectors.md'), 'utf8');
 
 /** Parses a member of a placement vector: `id*weight/zone`. */
 function memberOf(text: string): Member {

@@ -1,5 +1,5 @@
 ---
-# docs/deployment/ansible.md describes every variable.
+# docs/operating/ansible.md describes every variable.
 
 # The tarball from `npm run pack:server`, on the control machine.
 orlop_package: /srv/orlop/orlop-server-0.2.0-linux-x64.tgz
@@ -27,6 +27,6 @@ orlop_users:
   prometheus:
     roles: [monitor]
 
-# The two vault_ variables belong in vault.yml, beside this file. See docs/guides/production.md.
+# The two vault_ variables belong in vault.yml, beside this file. See docs/production.md.
 orlop_auth_token: "{{ vault_orlop_auth_token }}"
 orlop_cluster_keys: "{{ vault_orlop_cluster_keys }}"

@@ -1,9 +1,9 @@
 ---
-# docs/deployment/ansible.md describes every variable.
+# docs/operating/ansible.md describes every variable.
 monitoring_user: prometheus
 monitoring_tls_cert_file: "{{ _monitoring_secrets_dir }}/clients/{{ monitoring_user }}.pem"
 monitoring_tls_key_file: "{{ _monitoring_secrets_dir }}/clients/{{ monitoring_user }}.key"
-monitoring_runbook_url: docs/guides/runbook.md
+monitoring_runbook_url: docs/operating/runbook.md
 monitoring_manage_services: true
 monitoring_prometheus_dir: /etc/prometheus
 monitoring_prometheus_group: prometheus

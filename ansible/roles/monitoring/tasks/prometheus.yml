@@ -22,7 +22,7 @@
   ansible.builtin.copy:
     content: >-
       {{ lookup('file', _monitoring_source ~ '/prometheus/orlop/alerts.yml', rstrip=false)
-         | replace('docs/guides/runbook.md', monitoring_runbook_url) }}
+         | replace('docs/operating/runbook.md', monitoring_runbook_url) }}
     dest: "{{ _monitoring_rules_path }}"
     mode: "0644"
     validate: promtool check rules %s

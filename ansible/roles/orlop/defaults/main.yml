@@ -1,5 +1,5 @@
 ---
-# docs/deployment/ansible.md describes every variable.
+# docs/operating/ansible.md describes every variable.
 orlop_cluster_name: orlop
 orlop_listen_address: "{{ orlop_address }}"
 orlop_port: 7700

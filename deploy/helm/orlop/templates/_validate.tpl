@@ -72,6 +72,6 @@
 
 {{- end }}
 {{- if $problems }}
-{{- fail (printf "\n- %s\nSee docs/deployment/kubernetes.md." (join "\n- " $problems)) }}
+{{- fail (printf "\n- %s\nSee docs/operating/kubernetes.md." (join "\n- " $problems)) }}
 {{- end }}
 {{- end }}

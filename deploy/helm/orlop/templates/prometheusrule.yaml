@@ -1,5 +1,5 @@
 {{- if .Values.prometheusRule.enabled -}}
-{{- $runbook := "docs/guides/runbook.md" -}}
+{{- $runbook := "docs/operating/runbook.md" -}}
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:

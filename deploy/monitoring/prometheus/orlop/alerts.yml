@@ -1,5 +1,5 @@
 # Alerts for Orlop. They need the target labels job="orlop", cluster, and instance, which is the
-# node's name. docs/guides/runbook.md says what to do about each.
+# node's name. docs/operating/runbook.md says what to do about each.
 groups:
   - name: orlop-availability
     rules:
@@ -9,7 +9,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "Prometheus cannot scrape {{ $labels.instance }} of {{ $labels.cluster }}."
-          runbook_url: docs/guides/runbook.md#orlopnodedown
+          runbook_url: docs/operating/runbook.md#orlopnodedown
 
       # The node has already waited for `thread-timeout`.
       - alert: OrlopThreadStuck
@@ -17,7 +17,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "An I/O thread of {{ $labels.instance }} of {{ $labels.cluster }} is stuck."
-          runbook_url: docs/guides/runbook.md#orlopthreadstuck
+          runbook_url: docs/operating/runbook.md#orlopthreadstuck
 
       # Not `increase`, which would miss a violation before the first scrape.
       - alert: OrlopInvariantViolated
@@ -25,7 +25,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "An internal check has failed on {{ $labels.instance }}."
-          runbook_url: docs/guides/runbook.md#orlopinvariantviolated
+          runbook_url: docs/operating/runbook.md#orlopinvariantviolated
 
       # Without targets, no other alert can fire.
       - alert: OrlopTargetsMissing
@@ -34,7 +34,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Prometheus has no Orlop nodes to scrape."
-          runbook_url: docs/guides/runbook.md#orloptargetsmissing
+          runbook_url: docs/operating/runbook.md#orloptargetsmissing
 
       - alert: OrlopNoMajority
         expr: max by (cluster) (orlop_cluster_has_majority) == 0
@@ -42,7 +42,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "No node of {{ $labels.cluster }} reaches a majority of the members."
-          runbook_url: docs/guides/runbook.md#orlopnomajority
+          runbook_url: docs/operating/runbook.md#orlopnomajority
 
       - alert: OrlopNodeIsolated
         expr: |
@@ -52,7 +52,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} of {{ $labels.cluster }} is cut off from the majority."
-          runbook_url: docs/guides/runbook.md#orlopnodeisolated
+          runbook_url: docs/operating/runbook.md#orlopnodeisolated
 
       # A node that is cut off takes all others for dead, so only the view of the majority counts.
       - alert: OrlopPartitionsUnavailable
@@ -65,7 +65,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $value }} partitions of {{ $labels.cluster }} have no reachable owner."
-          runbook_url: docs/guides/runbook.md#orloppartitionsunavailable
+          runbook_url: docs/operating/runbook.md#orloppartitionsunavailable
 
       - alert: OrlopUnderReplicated
         expr: |
@@ -77,7 +77,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $value }} partitions of {{ $labels.cluster }} are under-replicated."
-          runbook_url: docs/guides/runbook.md#orlopunderreplicated
+          runbook_url: docs/operating/runbook.md#orlopunderreplicated
 
       # After a dead node is forgotten, all remaining owners are reachable, but there are too few.
       - alert: OrlopTooFewOwners
@@ -86,7 +86,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Each key of {{ $labels.cluster }} lacks {{ $value }} of its copies."
-          runbook_url: docs/guides/runbook.md#orloptoofewowners
+          runbook_url: docs/operating/runbook.md#orloptoofewowners
 
       - alert: OrlopSecondCluster
         expr: max by (cluster) (orlop_cluster_foreign_nodes) > 0
@@ -94,7 +94,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "Two separate clusters are named {{ $labels.cluster }}."
-          runbook_url: docs/guides/runbook.md#orlopsecondcluster
+          runbook_url: docs/operating/runbook.md#orlopsecondcluster
 
       - alert: OrlopNodeRecovering
         expr: orlop_replica_recovering == 1
@@ -102,7 +102,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} of {{ $labels.cluster }} is still recovering."
-          runbook_url: docs/guides/runbook.md#orlopnoderecovering
+          runbook_url: docs/operating/runbook.md#orlopnoderecovering
 
       # Writes for a peer that is down wait as hints, and OrlopNodeDown reports that peer.
       - alert: OrlopReplicationLag
@@ -116,7 +116,7 @@ groups:
           summary: >-
             {{ $labels.peer }} of {{ $labels.cluster }} is
             {{ $value | humanizeDuration }} behind.
-          runbook_url: docs/guides/runbook.md#orlopreplicationlag
+          runbook_url: docs/operating/runbook.md#orlopreplicationlag
 
       - alert: OrlopRemoteLag
         expr: |
@@ -126,7 +126,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Replication from {{ $labels.cluster }} to {{ $labels.remote }} lags or is down."
-          runbook_url: docs/guides/runbook.md#orlopremotelag
+          runbook_url: docs/operating/runbook.md#orlopremotelag
 
       # Counts the shards that do have a leader: one whose voters are all down has no series.
       - alert: OrlopShardWithoutLeader
@@ -139,7 +139,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $value }} shards of {{ $labels.cluster }} have no leader."
-          runbook_url: docs/guides/runbook.md#orlopshardwithoutleader
+          runbook_url: docs/operating/runbook.md#orlopshardwithoutleader
 
       # A shard rejects the write that would exceed its quota, so it seldom reaches all of it.
       - alert: OrlopShardFull
@@ -151,7 +151,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $value }} shards of {{ $labels.cluster }} use over 90 % of their quota."
-          runbook_url: docs/guides/runbook.md#orlopshardfull
+          runbook_url: docs/operating/runbook.md#orlopshardfull
 
       - alert: OrlopQuotaAlmostFull
         expr: max by (cluster, database) (orlop_database_quota_used_ratio) > 0.8
@@ -161,7 +161,7 @@ groups:
           summary: >-
             Database {{ $labels.database }} of {{ $labels.cluster }} uses
             {{ $value | humanizePercentage }} of its quota.
-          runbook_url: docs/guides/runbook.md#orlopquotaalmostfull
+          runbook_url: docs/operating/runbook.md#orlopquotaalmostfull
 
       - alert: OrlopQuotaRefusingWrites
         expr: sum by (cluster, database) (increase(orlop_database_refused_writes_total[5m])) > 0
@@ -169,7 +169,7 @@ groups:
         annotations:
           summary: >-
             The quota of database {{ $labels.database }} of {{ $labels.cluster }} refuses writes.
-          runbook_url: docs/guides/runbook.md#orlopquotarefusingwrites
+          runbook_url: docs/operating/runbook.md#orlopquotarefusingwrites
 
       - alert: OrlopDefaultLevelDiffers
         expr: count by (cluster) (count by (cluster, consistency) (orlop_info)) > 1
@@ -177,7 +177,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The nodes of {{ $labels.cluster }} have different default consistency levels."
-          runbook_url: docs/guides/runbook.md#orlopdefaultleveldiffers
+          runbook_url: docs/operating/runbook.md#orlopdefaultleveldiffers
 
   - name: orlop-node
     rules:
@@ -189,7 +189,7 @@ groups:
           summary: >-
             The disk of {{ $labels.instance }} of {{ $labels.cluster }} has
             {{ $value | humanizePercentage }} of its space left.
-          runbook_url: docs/guides/runbook.md#orlopdiskspacelow
+          runbook_url: docs/operating/runbook.md#orlopdiskspacelow
 
       # The counter reveals a disk that fills up and is freed again between scrapes.
       - alert: OrlopDiskFull
@@ -200,7 +200,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "The disk of {{ $labels.instance }} of {{ $labels.cluster }} is full."
-          runbook_url: docs/guides/runbook.md#orlopdiskfull
+          runbook_url: docs/operating/runbook.md#orlopdiskfull
 
       # The state lasts until a restart, so there is nothing to wait for.
       - alert: OrlopDiskFailed
@@ -208,7 +208,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "The disk of {{ $labels.instance }} of {{ $labels.cluster }} has failed."
-          runbook_url: docs/guides/runbook.md#orlopdiskfailed
+          runbook_url: docs/operating/runbook.md#orlopdiskfailed
 
       - alert: OrlopClockSkew
         expr: orlop_clock_skew_exceeded == 1
@@ -216,7 +216,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "The clock of {{ $labels.instance }} of {{ $labels.cluster }} is off."
-          runbook_url: docs/guides/runbook.md#orlopclockskew
+          runbook_url: docs/operating/runbook.md#orlopclockskew
 
       # The only sign of clock skew between two nodes, neither of which can tell that it is wrong.
       - alert: OrlopFutureWritesRejected
@@ -227,7 +227,7 @@ groups:
           summary: >-
             {{ $labels.instance }} of {{ $labels.cluster }} rejects writes of a peer
             whose clock is ahead.
-          runbook_url: docs/guides/runbook.md#orlopfuturewritesrejected
+          runbook_url: docs/operating/runbook.md#orlopfuturewritesrejected
 
   - name: orlop-workload
     rules:
@@ -246,7 +246,7 @@ groups:
           summary: >-
             {{ $labels.instance }} of {{ $labels.cluster }} evicts
             {{ $value | humanize }} items per second, over three times as many as before.
-          runbook_url: docs/guides/runbook.md#orlopevictionsurge
+          runbook_url: docs/operating/runbook.md#orlopevictionsurge
 
       # A few failures among a few requests are noise, so it takes more than one per second.
       # The keepalives of idle clients and near caches would hide the failures of the others.
@@ -261,7 +261,7 @@ groups:
           summary: >-
             {{ $value | humanizePercentage }} of the requests to {{ $labels.cluster }}
             fail or are refused.
-          runbook_url: docs/guides/runbook.md#orloprequestsfailing
+          runbook_url: docs/operating/runbook.md#orloprequestsfailing
 
       # The ratio of a few reads is noise, so both periods need more than ten reads per second.
       - alert: OrlopHitRatioFalling
@@ -280,7 +280,7 @@ groups:
           summary: >-
             The hit ratio of {{ $labels.cluster }} has fallen to
             {{ $value | humanizePercentage }}.
-          runbook_url: docs/guides/runbook.md#orlophitratiofalling
+          runbook_url: docs/operating/runbook.md#orlophitratiofalling
 
   - name: orlop-security
     rules:
@@ -297,7 +297,7 @@ groups:
           summary: >-
             The certificate of {{ $labels.instance }} of {{ $labels.cluster }} has
             less than 21 days left.
-          runbook_url: docs/guides/runbook.md#orlopcertificateexpiressoon
+          runbook_url: docs/operating/runbook.md#orlopcertificateexpiressoon
 
       - alert: OrlopCertificateExpiryImminent
         expr: |
@@ -310,7 +310,7 @@ groups:
           summary: >-
             The certificate of {{ $labels.instance }} of {{ $labels.cluster }} has
             less than 3 days left.
-          runbook_url: docs/guides/runbook.md#orlopcertificateexpiryimminent
+          runbook_url: docs/operating/runbook.md#orlopcertificateexpiryimminent
 
       # During a back-off, further guesses are counted under login_backoff.
       - alert: OrlopFailedLogins
@@ -322,4 +322,4 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $value | humanize }} logins to {{ $labels.cluster }} failed in five minutes."
-          runbook_url: docs/guides/runbook.md#orlopfailedlogins
+          runbook_url: docs/operating/runbook.md#orlopfailedlogins

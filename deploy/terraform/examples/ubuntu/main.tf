@@ -1,4 +1,4 @@
-# Three nodes on Ubuntu 24.04, reached through Session Manager. See docs/deployment/terraform.md.
+# Three nodes on Ubuntu 24.04, reached through Session Manager. See docs/operating/ansible.md.
 
 terraform {
   required_providers {

@@ -1,5 +1,5 @@
 /**
- * Golden files: the bytes of each format as an earlier build wrote them (`docs/testing.md`).
+ * Golden files: each format's bytes as an earlier build wrote them (`docs/internals/testing.md`).
  *
  * The samples of a format share the text file `golden/FORMAT.hex`: a line with the name of each,
  * then its bytes on indented lines, in hex and as ASCII. Samples that are too large to review, or

@@ -34,7 +34,7 @@ function parse(block: string): Vector {
   return { kind: lookUp('vector'), name: lookUp('name'), fields };
 }
 
-const PAGES = ['api/websocket-vectors.md', 'internals/protocol.md'];
+const PAGES = ['reference/vectors.md', 'internals/protocol.md'];
 
 /** The vectors of one kind in pages under `docs/`. */
 export function vectorsOf(kind: string, pages = PAGES): Vector[] {

@@ -1,4 +1,4 @@
-/** The default budget allows what the table in docs/security.md says. */
+/** The default budget allows what the table in docs/operating/security.md says. */
 import { readFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
 import { packageFile } from '../../../../src/base/packageRoot.js';
@@ -36,7 +36,7 @@ const ROWS: Readonly<Record<string, (count: number) => Command[]>> = {
   'add this many members to a sorted set': (count) => [fillCommand('sorted-set', 'k', count)],
 };
 
-const lines = readFileSync(packageFile('docs', 'security.md'), 'utf8').split('\n');
+const lines = readFileSync(packageFile('docs', 'operating', 'security.md'), 'utf8').split('\n');
 const CASES = Object.keys(ROWS).flatMap((row) => {
   const cells = lines.find((line) => line.startsWith(`| ${row} |`))?.split(' | ') ?? [];
   const [large, small] = cells.slice(1).map((cell) => Number(cell.replace(/[, |]/g, '')));

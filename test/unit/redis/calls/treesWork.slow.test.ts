@@ -230,7 +230,7 @@ class Meter {
 
 /** The commands in the part of the docs that a pattern matches. */
 function documented(pattern: RegExp): string[] {
-  const docs = readFileSync(packageFile('docs', 'api', 'redis.md'), 'utf8');
+  const docs = readFileSync(packageFile('docs', 'reference', 'redis.md'), 'utf8');
   return (pattern.exec(docs)?.[0].match(/(?<=`)[A-Z]+(?=`)/g) ?? []).map((it) => it.toLowerCase());
 }
 
