@@ -1,4 +1,11 @@
-/** The keys under one prefix, which is all that an adapter may read, list or delete. */
+/**
+ * The keys under one prefix, which is all that an adapter may read, list or delete.
+ *
+ * The adapters import no framework, so the client builds and loads without any. Each declares the
+ * few types that it needs, and only the compatibility tests notice a changed contract. The
+ * frameworks are optional peers of any version, because npm enforces a range even on an application
+ * that uses no adapter.
+ */
 import { ignore } from '../base/ignore.js';
 import type { Client } from '../client/client.js';
 import type { SetOptions } from '../protocol/apiTypes.js';

@@ -6,6 +6,11 @@
  * served while they are renewed. An entry stores the versions of these records, and is fresh while
  * they are unchanged. A missing record is created with a new version, so an eviction can only cause
  * misses. Clocks are compared only for the tags that were unknown when a computation started.
+ *
+ * Orlop's own tags would not do: they record neither a time nor that an entry may still be served.
+ * Storing only times, as Next.js does, would revive stale data after an eviction. Shared data is
+ * checked against each reader's path, which its writer does not know. So a reader's tag that the
+ * entry lacks needs a record from before the computation.
  */
 import { systemClock } from '../base/clock.js';
 import { ignore } from '../base/ignore.js';

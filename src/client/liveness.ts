@@ -5,6 +5,10 @@
  * A node is suspected when a connection to it is overdue with a response or breaks. Calls then
  * prefer other nodes, the near cache stops serving its keys, and the other connections to it check
  * themselves. The next message from the node, on any connection, ends the suspicion.
+ *
+ * Each connection is still dropped only on its own silence, because a drop loses messages and the
+ * outcomes of writes. A node counts as silent once a request and then a ping have had no response:
+ * the ping tells a hung node from one that holds edits for a new master.
  */
 
 /** One connection, as far as liveness is concerned. */

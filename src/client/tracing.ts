@@ -1,4 +1,10 @@
-/** The messages of a client's tracing channels. None holds a value (docs/guides/adapters.md). */
+/**
+ * The messages of a client's tracing channels. None holds a value (docs/guides/adapters.md).
+ *
+ * The client uses channels, as node-redis and ioredis do, because patching a module fails in
+ * bundles and needs a loader hook for ES modules. A subscriber wraps an operation through `run`,
+ * since `bindStore` would need OpenTelemetry's private storage.
+ */
 import type { Key } from '../protocol/apiTypes.js';
 import type { Request } from '../protocol/request.js';
 import type { Batch } from './batchCall.js';

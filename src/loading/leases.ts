@@ -1,5 +1,16 @@
 /**
- * Takes, awaits, renews, fills and releases the leases of missing keys (docs/guides/caching.md).
+ * Takes, awaits, renews, fills and releases the leases of missing keys.
+ *
+ * A lease is a tombstone, which every write replaces, so no write path has to know about leases. A
+ * filled value gets the lease's version plus one, and a renewal keeps the version. A delete that
+ * another owner accepted during the load therefore wins, even if it arrives after the fill. In
+ * return, a lease deletes a value that another owner has not replicated yet, and a lost lease costs
+ * one more load. A lock on a strong key would cost a Raft round for each miss, and a delete would
+ * not void it.
+ *
+ * The holder renews at least once a second, and so learns that its load is void. Waiters watch the
+ * key, and also ask once a second: holding their requests on the node would need a table that all
+ * threads share. They wait out a failover, so that it does not start all loaders at once.
  */
 
 import { ignore } from '../base/ignore.js';

@@ -2,6 +2,12 @@
  * The format of compressed values (docs/guides/client.md). With `ENCODING_GZIP`, the data of a
  * value is one gzip member. Tags and a type name stay in front of it as they are, so HTTP can pass
  * the data on.
+ *
+ * Clients compress, so it costs a node nothing; that of WebSocket would, and saves no memory. Every
+ * runtime has gzip, whereas not all browsers have Brotli or Zstandard. A bit marks it, because
+ * detecting gzip by its first bytes would decompress an archive that a user has stored. Strong
+ * values are left out because transactions compare their bytes, messages because Redis subscribers
+ * get them too, and siblings because one read could decompress 32 values.
  */
 import { MIB } from '../base/sizes.js';
 import { u32At } from './bytes.js';

@@ -3,6 +3,16 @@
  * entry stores the tokens of its tags, and is a miss unless all of them are still there.
  * Invalidation deletes the key of the tag, so a tag that is evicted or lost also causes only
  * misses.
+ *
+ * A node can evict any record of an invalidation, so storing its time would revive stale entries.
+ * An index from tags to keys would make invalidation linear, and be one large value that every
+ * write changes. The client checks the tokens, because a tag and its entries are on different
+ * nodes. A tagged entry has its own item type, so that the other protocols can refuse it. A tag has
+ * no TTL, because the write that extends it could overtake an invalidation.
+ *
+ * A tag that a loader adds has no token from before the load. So every delete of a tag's key raises
+ * the version floor of its hash, and the node reports for how long the tag has been intact. The
+ * client compares that with the time since the load began, and no two clocks are compared.
  */
 import { ignore } from '../../base/ignore.js';
 import type { TagStore } from '../../loading/cacheAside.js';

@@ -6,6 +6,11 @@
  *
  * A value is read from the key's first owner, once that node has confirmed the watch. A placeholder
  * is put in before the read. An invalidation removes it, and the response is then not stored.
+ *
+ * A hedged or forwarded read fills nothing, since only that owner's changes are watched. The client
+ * asks for each heartbeat, and then knows all changes up to the time at which it asked: one that
+ * the node sent by itself could have waited in a buffer for any time. Nodes do not track each
+ * client's keys, as Redis does, because that would add work to every read.
  */
 import type { Clock } from '../../base/clock.js';
 import { ignore } from '../../base/ignore.js';
