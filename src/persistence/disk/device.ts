@@ -21,6 +21,7 @@ import {
   writeSync,
 } from 'node:fs';
 import { open, statfs } from 'node:fs/promises';
+import { constants as osConstants } from 'node:os';
 import { codeOf, messageOf } from '../../base/errors.js';
 import type { DataKeys } from './encryption.js';
 
@@ -178,7 +179,9 @@ export function removeFiles(device: Device, paths: readonly string[]): void {
 
 /** Whether an error is a lack of disk space or quota. */
 export function isOutOfSpace(error: unknown): boolean {
-  return ['ENOSPC', 'EDQUOT'].includes(codeOf(error) ?? '');
+  if (['ENOSPC', 'EDQUOT'].includes(codeOf(error) ?? '')) return true;
+  // libuv has no name for EDQUOT, so only the number identifies it.
+  return (error as NodeJS.ErrnoException | undefined)?.errno === -osConstants.errno.EDQUOT;
 }
 
 /**

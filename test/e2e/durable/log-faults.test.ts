@@ -92,9 +92,11 @@ describe('a failed sync', () => {
 });
 
 describe('a full disk', () => {
-  const policies = byTier({ ci: ['everysec'], nightly: ['always', 'everysec'] });
-  it.each(policies)('rejects writes until space is available (%s)', async (fsync) => {
-    const server = await startFaulty('pwrite64:error=ENOSPC:when=12..30', '--fsync', fsync);
+  // Node has no name for EDQUOT, so only a real system call shows how it arrives.
+  const quota = { fsync: 'everysec', code: 'EDQUOT' };
+  const cases = byTier({ ci: [quota], nightly: [quota, { fsync: 'always', code: 'ENOSPC' }] });
+  it.each(cases)('rejects writes until space is available ($code)', async ({ fsync, code }) => {
+    const server = await startFaulty(`pwrite64:error=${code}:when=12..30`, '--fsync', fsync);
     const first = await writeUntilRejected(server);
     expect([first.status, first.error]).toEqual([507, 'DISK_FULL']);
     expect((await http(server, '/v1/keys/key')).status).toBe(200);
