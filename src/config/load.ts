@@ -104,6 +104,7 @@ function planMemoryFor(layer: Layer, machine: Machine): MemoryPlan {
     return raw && (getSetting(name).schema.safeParse(raw.value).data as Values[Name] | undefined);
   };
   return planMemory(machine, {
+    limitBytes: given('memory-limit'),
     memoryBytes: given('memory'),
     maxValueBytes: given('max-value'),
     threads: given('threads'),

@@ -1,9 +1,10 @@
 /** Detects the machine's resources, from which some defaults are derived. */
 import { availableParallelism, totalmem } from 'node:os';
+import { readCgroupLimits } from './cgroups.js';
 import { readFile } from './readFile.js';
 
 export interface Machine {
-  /** CPUs available to this process. */
+  /** CPUs available to this process, within its CPU quota. */
   readonly cores: number;
   /** Physical memory, or the cgroup limit if that is lower. */
   readonly memoryBytes: number;
@@ -36,5 +37,9 @@ export function detectMachine(): Machine {
   const totalBytes = totalmem();
   // 0, undefined and values above physical memory all mean that there is no limit.
   const limitBytes = process.constrainedMemory() || totalBytes;
-  return { cores: availableParallelism(), memoryBytes: Math.min(totalBytes, limitBytes) };
+  const cgroup = readCgroupLimits();
+  return {
+    cores: Math.min(availableParallelism(), cgroup.cores),
+    memoryBytes: Math.min(totalBytes, limitBytes, cgroup.memoryBytes),
+  };
 }

@@ -45,6 +45,7 @@ export const MAX_TABLE_BYTES = 64 * MIB;
 
 /** The settings that determine the budget. An absent one gets the default that fits. */
 export interface BudgetSettings {
+  readonly limitBytes?: number | undefined;
   readonly memoryBytes?: number | undefined;
   readonly maxValueBytes?: number | undefined;
   readonly threads?: number | undefined;
@@ -71,8 +72,8 @@ export function eventRingBytes(limitBytes: number): number {
 
 /** Plans the memory of a node. Settings that do not fit are kept: see `budgetWarning`. */
 export function planMemory(machine: Machine, settings: BudgetSettings = {}) {
-  const limitBytes = machine.memoryBytes;
   const {
+    limitBytes = machine.memoryBytes,
     memoryBytes = Math.min(GIB, floorToMib(limitBytes / 4)),
     maxValueBytes = defaultMaxValueBytes(limitBytes),
     hasHitRatioCurve = limitBytes >= CURVE_MIN_LIMIT_BYTES,

@@ -96,7 +96,11 @@ const network = {
 const store = {
   memory: sizeSetting(MIB, 512 * GIB, {
     defaultValue: (plan) => plan.memoryBytes,
-    help: 'memory for items; by default a quarter of the available memory, at most 1gb',
+    help: 'memory for items; by default a quarter of memory-limit, at most 1gb',
+  }),
+  'memory-limit': sizeSetting(128 * MIB, 65_536 * GIB, {
+    defaultValue: (plan) => plan.budget.limitBytes,
+    help: 'memory for the whole process; set it if the node cannot see the limit of its container',
   }),
   arenas: integerSetting(0, ARENAS_MAX, {
     defaultValue: 0,

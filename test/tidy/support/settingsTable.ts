@@ -16,6 +16,7 @@ const BUFFER_DEFAULT = '`32mb`, or less if memory is short; at least twice `max-
 const COMPUTED_DEFAULTS: Partial<Record<SettingName, string>> = {
   threads: 'CPUs − 1, as far as memory allows; at least 1',
   'max-value': '`16mb`, or less on a machine or container below 2gb',
+  'memory-limit': "the container's limit, or the machine's memory",
   memory: 'depends on the machine',
   'hit-ratio-curve': '`true`, or `false` on a machine or container below 300mb',
   'strong-memory': '`64mb`, or less on a machine or container below 2gb',
