@@ -1,6 +1,5 @@
 /** The state that handshake and transaction commands need beyond `RespClient`. */
 import type { WorkBudget } from '../../base/workBudget.js';
-import type { WatchedKey } from '../../protocol/resp/call.js';
 import type { CallLimits } from '../../security/callLimits.js';
 import type { Principal } from '../../security/principal.js';
 import type { AttemptDeps } from '../calls/attempt.js';
@@ -29,8 +28,8 @@ export interface QueuedCommand {
 export class Transaction {
   /** Undefined before MULTI. */
   queued: QueuedCommand[] | undefined;
-  /** By key, as Latin-1. Most transactions have none. */
-  watched: Map<string, WatchedKey & Routed> | undefined;
+  /** The version of each watched key, which is a Latin-1 string because a buffer takes far more. */
+  watched: Map<string, bigint> | undefined;
   /** A command was refused while it was being queued, or a WATCH failed. */
   hasErrors = false;
   /** A queued server command that uses the keyspace, which no command on keys may follow. */

@@ -6,7 +6,7 @@
 
 import { asBuffer } from '../../base/asBuffer.js';
 import { writeLatin1 } from '../../base/byteRanges.js';
-import { OverBudgetError } from '../../base/workBudget.js';
+import { OBJECT_BYTES, OverBudgetError } from '../../base/workBudget.js';
 import { StatusError } from '../../protocol/errors.js';
 import {
   hitsOf,
@@ -38,7 +38,14 @@ import {
 } from './connectionState.js';
 import { DirectCall, directReplies } from './directCall.js';
 import { queuedErrorOf, statusErrorText } from './errorReplies.js';
-import { checkKey, partsOf, routedKey, routingKeyOf, sendCall } from './keyedCommands.js';
+import {
+  type CallParts,
+  checkKey,
+  partsOf,
+  routedKey,
+  routingKeyOf,
+  sendCall,
+} from './keyedCommands.js';
 import type { KeyedCommand } from './parsedCommand.js';
 import { writeOutcome } from './replyQueue.js';
 import { COMMAND_TOO_LARGE } from './respSession.js';
@@ -48,8 +55,8 @@ import { isSplit, runSplit } from './splitBatch.js';
 
 const QUEUED = status('QUEUED');
 const LF = 0x0a;
-/** The memory of a kept argument besides its bytes. */
-const ARGUMENT_OVERHEAD_BYTES = 112;
+/** WATCH reads this many keys at a time, because a read takes ten times the memory of its key. */
+const WATCH_BATCH_KEYS = 1024;
 /** A script can return a longer error with the same ending, which must not be repeated. */
 const MAX_ABORT_BYTES = 128;
 /** Server commands that would see or delete the writes of commands that were queued after them. */
@@ -65,7 +72,7 @@ const sizeOf = (args: Arguments): number => args.reduce((sum, { length }) => sum
 
 /** Accounts for `count` arguments that are kept. An encoded command may be split later. */
 function charge(client: ConnectionState, count: number, argumentBytes: number): void {
-  const bytes = argumentBytes + count * ARGUMENT_OVERHEAD_BYTES;
+  const bytes = argumentBytes + (1 + count) * OBJECT_BYTES;
   const { transaction, session, host } = client;
   // The budget limits the memory of the objects.
   if (transaction.argumentBytes + argumentBytes > host.thread.limits.maxPipelinedBytes)
@@ -118,7 +125,7 @@ function call(
   keyed: readonly KeyedCommand[],
   transaction: Transaction,
 ): Promise<EncodedReplies | undefined> {
-  const watched = [...(transaction.watched?.values() ?? [])];
+  const watched = watchedKeys(client, transaction);
   const withHeader = (bytes: Uint8Array, lookups?: Lookups): EncodedReplies => {
     const header = `*${keyed.length}\r\n`;
     const reply = Buffer.allocUnsafe(header.length + bytes.length);
@@ -206,7 +213,7 @@ function exec(client: ConnectionState): Outcome | Promise<Outcome> {
     throw new ReplyError('EXECABORT Transaction discarded because of previous errors.');
   if (transaction.principal !== client.principal) authorizeAll(client, queued);
   const isWhole = queued.length > 0 && queued.every((it) => isReady(client, it));
-  const watched = transaction.watched ? [...transaction.watched.values()] : NOT_WATCHING;
+  const watched = watchedKeys(client, transaction);
   const parts = isWhole && partsOf(client, queued as KeyedCommand[], watched);
   const direct = parts && DirectCall.run(client, parts, true);
   if (direct) return new EncodedReplies(directReplies.frame(), direct);
@@ -261,17 +268,24 @@ async function addWatches(client: ConnectionState, named: Buffer[]): Promise<voi
   );
   const keys = named.filter((key) => !watched.has(key.toString('latin1')));
   if (keys.length > 0) charge(client, keys.length, sizeOf(keys));
-  const responses = await Promise.all(
-    keys.map((key) => client.request({ opcode: OP_GET, flags: FLAG_NO_VALUE, key })),
-  );
-  const failed = responses.find((response) => response.status >= FIRST_ERROR);
-  if (failed !== undefined) throw new StatusError(failed.status);
-  for (const [at, key] of keys.entries())
-    watched.set(key.toString('latin1'), {
-      ...routedKey(client, key),
-      key,
-      version: responses[at]?.version() ?? 0n,
-    });
+  for (let from = 0; from < keys.length; from += WATCH_BATCH_KEYS) {
+    const batch = keys.slice(from, from + WATCH_BATCH_KEYS);
+    const responses = await Promise.all(
+      batch.map((key) => client.request({ opcode: OP_GET, flags: FLAG_NO_VALUE, key })),
+    );
+    const failed = responses.find((response) => response.status >= FIRST_ERROR);
+    if (failed !== undefined) throw new StatusError(failed.status);
+    for (const [at, key] of batch.entries())
+      watched.set(key.toString('latin1'), responses[at]?.version() ?? 0n);
+  }
+}
+
+function watchedKeys(client: ConnectionState, { watched }: Transaction): CallParts['watched'] {
+  if (watched === undefined) return NOT_WATCHING;
+  return Array.from(watched, ([name, version]) => {
+    const key = Buffer.from(name, 'latin1');
+    return Object.assign(routedKey(client, key), { key, version });
+  });
 }
 
 async function watch(client: ConnectionState, args: Arguments): Promise<Reply> {

@@ -36,6 +36,10 @@ export const MAX_PER_CONNECTION = { channel: 100_000, pattern: 1000, sharded: 10
 /** The approximate memory of a subscription besides its name. */
 const OVERHEAD_BYTES = 256;
 
+/** A pattern is kept twice: as a string, and as bytes for matching. */
+const bytesOf = (kind: Kind, name: string): number =>
+  (kind === 'pattern' ? 2 : 1) * (name.length + OVERHEAD_BYTES);
+
 export interface SubscriptionsDeps extends Pick<MatcherDeps, 'pipeline' | 'onFailure'> {
   /** Tells all threads which messages this thread needs. */
   readonly interest: ThreadInterest;
@@ -93,7 +97,7 @@ export class Subscriptions {
   hasRoom(subscriber: Subscriber, kind: Kind, names: readonly string[]): boolean {
     const existing = this.of(subscriber, kind);
     const added = [...new Set(names)].filter((name) => !existing.has(name));
-    const bytes = sumOf(added, ({ length }) => length + OVERHEAD_BYTES);
+    const bytes = sumOf(added, (name) => bytesOf(kind, name));
     const owned = this.#owned.get(subscriber);
     const user = owned === undefined ? poolUserOf(subscriber.principal()) : owned.user;
     return (
@@ -164,7 +168,7 @@ export class Subscriptions {
   }
 
   #account(owned: Owned, kind: Kind, name: string, change: 1 | -1): void {
-    const bytes = change * (name.length + OVERHEAD_BYTES);
+    const bytes = change * bytesOf(kind, name);
     owned.bytes += bytes;
     this.#pool.add(owned.user, bytes);
     this.#interest.count(bitOf(KIND_FLAGS[kind], name), change);

@@ -7,9 +7,11 @@ import { CHANGE_CLEAR, ChangeReader, MAX_WATCHED } from '../../protocol/changes.
 import { toLatin1 } from '../../protocol/text.js';
 import type { KeyScope } from '../../security/roles.js';
 
-/** The approximate memory of an entry besides its name. */
-const OVERHEAD_BYTES = 64;
 const CONNECTION_SHARE = 1 / 4;
+
+/** The approximate memory of an entry. A prefix is kept twice: as a string, and as bytes. */
+const bytesOf = ({ length }: Uint8Array, isExact: boolean): number =>
+  isExact ? 64 + length : 256 + 2 * length;
 
 /** Most streams read the same block, so it is examined once. */
 const hasOnlyDatabaseZero = new WeakMap<Uint8Array, boolean>();
@@ -45,7 +47,7 @@ export class WatchFilter {
     const name = toLatin1(key);
     const entries = isExact ? this.#keys : this.#prefixes;
     if (entries.has(name)) return true;
-    const bytes = key.length + OVERHEAD_BYTES;
+    const bytes = bytesOf(key, isExact);
     if (entries.size >= (isExact ? MAX_WATCHED.keys : MAX_WATCHED.prefixes)) return false;
     if (this.#bytes + bytes > CONNECTION_SHARE * this.#pool.capacityBytes) return false;
     if (!this.#pool.hasRoom(this.#user, bytes)) return false;
@@ -67,7 +69,7 @@ export class WatchFilter {
   }
 
   #account(key: Uint8Array, isExact: boolean, change: 1 | -1): void {
-    const bytes = change * (key.length + OVERHEAD_BYTES);
+    const bytes = change * bytesOf(key, isExact);
     this.#bytes += bytes;
     this.#pool.add(this.#user, bytes);
     (this.#counts[databaseOf(key)] as number) += change;

@@ -95,3 +95,22 @@ test.runIf(hasMountNamespaces)('while clients fill their tables', async () => {
   expect(frames.some((frame) => frame.includes('invalidate'))).toBe(true);
   await client.close();
 });
+
+test('connections that watch too many keys together are closed', async () => {
+  const flags = ['--memory-limit', `${LIMIT_MIB}mb`, '--resp-port', '0'];
+  const { respPort } = await startTemporaryServer({ flags });
+  const keys = Array.from({ length: 50_000 }, (_, n) => `key:${n}`);
+  const watch = async (count: number): Promise<RespClient> => {
+    const client = await RespClient.connect(respPort);
+    for (let at = 0; at < count; at += 5000)
+      expect(await client.call('WATCH', ...keys.slice(at, at + 5000))).toBe('OK');
+    return client;
+  };
+  const [largest, smallest] = [await watch(50_000), await watch(5000)];
+  for (let n = 0; n < 3; n++) await watch(45_000);
+  await expect(largest.call('PING')).rejects.toThrow();
+
+  // The last of many keys still guards the transaction.
+  await smallest.pipeline([['SET', 'key:4999', 'changed'], ['MULTI'], ['SET', 'k', 'v']]);
+  expect(await smallest.call('EXEC')).toBeNull();
+});

@@ -5,7 +5,6 @@ import {
   type QueuedCommand,
   Transaction,
 } from '../../../../src/redis/port/connectionState.js';
-import { routedKey } from '../../../../src/redis/port/keyedCommands.js';
 import { ClusterView } from '../../../../src/topology/view.js';
 import { ManualTimers } from '../../../support/manualTimers.js';
 import { firstTopology, member } from '../../cluster/support/clusters.js';
@@ -61,10 +60,7 @@ it('redirects one batch of each open connection after a master has failed', () =
 it('does not announce a failure to a connection while it watches keys', () => {
   const { view, settle, connect, key } = start();
   const { client, send } = connect();
-  const bytes = Buffer.from(key);
-  client.transaction.watched = new Map([
-    [key, { ...routedKey(client as unknown as ConnectionState, bytes), key: bytes, version: 0n }],
-  ]);
+  client.transaction.watched = new Map([[key, 0n]]);
   view.setDown(['b']);
   settle();
   expect(send(key)).toEqual([undefined]);
