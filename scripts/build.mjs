@@ -58,7 +58,10 @@ async function runNode(args) {
   if (code !== 0) throw new Error(`failed: node ${args.join(' ')}`);
 }
 
-/** `name` is a target of `asconfig.json`, in which the compiler would not find a transform. */
+/**
+ * `name` is a target of `asconfig.json`. Transforms are flags, because AssemblyScript 0.28.20 takes
+ * a relative path in that file for the name of a package.
+ */
 function coreTarget(name, transforms = []) {
   const args = ['assembly/index.ts', '--config', 'asconfig.json', '--target', name];
   for (const path of transforms) args.push('--transform', `./${path}`);

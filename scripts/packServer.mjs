@@ -57,7 +57,7 @@ function abisFor(version) {
   return major in UWS_ABIS ? [UWS_ABIS[major]] : [];
 }
 
-/** Not as an optional dependency, which npm would skip on Node 20 because of its `engines`. */
+/** Not as an optional dependency, which npm 11 would skip on Node 20 because of its `engines`. */
 function requireUwsPack(manifestPath) {
   const manifest = JSON.parse(readFileSync(manifestPath, 'utf8'));
   manifest.dependencies['uws-pack'] = manifest.devDependencies['uws-pack'];

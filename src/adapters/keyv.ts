@@ -20,7 +20,7 @@ export type { AdapterOptions };
 export class KeyvOrlop {
   /** Set by Keyv. */
   namespace: string | undefined = undefined;
-  /** Keyv 5 offers `iterator()` only for the dialects on its own list. */
+  /** Keyv 5.6.0 offers `iterator()` only for the dialects on its own list. */
   readonly opts = { dialect: 'redis' };
   readonly #all: KeyNamespace;
   readonly #namespaces = new Map<string, KeyNamespace>();

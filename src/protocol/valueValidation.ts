@@ -22,7 +22,10 @@ const MAX_SPARSE_LENGTH = 2 ** 20;
 /** The most steps of a path that an error message shows. */
 const SHOWN_STEPS = 20;
 
-/** UTF-8 cannot encode a lone surrogate, and msgpackr may drop a leading byte order mark. */
+/**
+ * UTF-8 cannot encode a lone surrogate. Without its native module, msgpackr 2.1.3 drops a leading
+ * byte order mark from a string of more than 64 bytes.
+ */
 const needsEscaping = (text: string): boolean =>
   text.charCodeAt(0) === 0xfeff || !isWellFormed(text);
 

@@ -6,7 +6,7 @@ import type { TLSSocket } from 'node:tls';
  * a record from the previous read, it delivers those before it has consumed the rest. A write to
  * any socket then discards the rest, which breaks the connection, and it also writes by itself.
  * With records of this size, the headers and tags of a full read always outweigh one record.
- * See findings/uwebsockets-loses-tls-input-after-a-ping.sh.
+ * In uws-pack 20.0.8, a ping between the fragments of a fast upload is enough to cause that write.
  */
 export const MAX_RECORD_BYTES = 3 * 1024;
 

@@ -101,7 +101,7 @@ const CONTAINERS: readonly (readonly [path: string, wrap: (inner: unknown) => un
   ['.list[0]', (inner) => ({ toJSON: () => ({ list: [inner] }) })],
 ];
 
-/** Bun's `deepStrictEqual` fails on maps with two equal objects as keys, so it gets lists. */
+/** In Bun 1.5.0, `deepStrictEqual` fails on maps with two equal objects as keys, so use lists. */
 function comparable(value: unknown): unknown {
   if (!('bun' in process.versions) || typeof value !== 'object' || value === null) return value;
   if (Array.isArray(value)) return value.map(comparable);

@@ -14,7 +14,7 @@ import {
   noSpreadLiteral,
 } from './rules/language.js';
 import { folderCycles, importCycles, layering } from './rules/layers.js';
-import { linksResolve, oneTitle } from './rules/markdown.js';
+import { linksResolve, mentionsResolve, oneTitle } from './rules/markdown.js';
 import { looseVersions, registryHosts } from './rules/packages.js';
 import { nodeOnlyImports, unreferenced } from './rules/reachable.js';
 import { fileLength, functionLength, lineLength } from './rules/size.js';
@@ -82,6 +82,8 @@ const bad: readonly (readonly [string, Rule, string, string])[] = [
   ['no title', oneTitle, 'a.md', '```\n# not a title\n```\n'],
   ['a link to a missing file', linksResolve, 'docs/a.md', '[x](absent.md)'],
   ['a link to a missing heading', linksResolve, 'README.md', '[x](#there-is-no-such-heading)'],
+  ['a mention of a missing page', mentionsResolve, 'src/a.ts', '// See docs/absent.md.'],
+  ['a mention of a missing heading', mentionsResolve, 'a.yml', 'url: docs/README.md#absent'],
 ];
 
 const good: readonly (readonly [string, Rule, string, string])[] = [
@@ -113,6 +115,7 @@ const good: readonly (readonly [string, Rule, string, string])[] = [
   ['a test', noSkippedTests, 'test/a.ts', "it('x', f); it.each([1])('y', f);"],
   ['a similar word', noLeftovers, 'src/a.ts', `// ${marker}S and hackers`],
   ['one title', oneTitle, 'a.md', '# One\n\n```sh\n# a comment\n```\n'],
+  ['good mentions', mentionsResolve, 'a.yml', '# docs/README.md, https://example.org/docs/a.md'],
   ['good links', linksResolve, 'docs/a.md', '[a](../package.json) [b](https://example.org) `](x)`'],
 ];
 

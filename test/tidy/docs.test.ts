@@ -10,7 +10,7 @@ import { SETTING_NAMES, type SettingName } from '../../src/config/settings.js';
 import { STATUS, STATUSES } from '../../src/protocol/status.js';
 import { describeCommands } from '../../src/redis/port/admin/introspectionCommands.js';
 import { SERVER_COMMANDS } from '../../src/redis/port/serverCommandTable.js';
-import { linksResolve, oneTitle } from './rules/markdown.js';
+import { linksResolve, mentionsResolve, oneTitle } from './rules/markdown.js';
 import { settingsTable } from './support/settingsTable.js';
 import { findings, sourceAt, sourcesMatching } from './support/sources.js';
 import { nodesOf } from './support/syntax.js';
@@ -28,6 +28,13 @@ describe('the Markdown pages', () => {
 
   it('have no broken links', () => {
     expect(findings(pages, linksResolve)).toEqual([]);
+  });
+
+  it('exist where messages, alerts, templates and comments point to them', () => {
+    // The canaries name pages that do not exist.
+    const others = sourcesMatching(/^(?!reports\/|test\/tidy\/canary)(?!.*\.(md|png|gz|tgz)$)/);
+    expect(others.map(({ path }) => path)).toContain('deploy/helm/orlop/files/alerts.yml');
+    expect(findings(others, mentionsResolve)).toEqual([]);
   });
 });
 

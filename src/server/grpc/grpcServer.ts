@@ -59,7 +59,7 @@ const CALL_ID = 'orlop-call';
 const UNIT_MS = { H: 3_600_000, M: 60_000, S: 1000, m: 1, u: 1e-3, n: 1e-6 };
 const MAX_TIMEOUT_MS = 99_999_999;
 
-/** Leaves a deadline of over a day to the client: in the library, one of 25 days overflows. */
+/** Leaves a deadline of over a day to the client: in grpc-js 1.14.7, one of 25 days overflows. */
 function timeoutMsOf(header: string | string[] | undefined): number | undefined {
   const match = typeof header === 'string' ? /^(\d{1,8})([HMSmun])$/.exec(header) : null;
   if (match === null) return undefined;

@@ -16,8 +16,8 @@ interface MessageDescriptor {
 }
 
 /**
- * The loader omits the suffix `Entry` of a map's entry type, for which Go rejects the file, and
- * describes an `optional` field as an ordinary oneof.
+ * `@grpc/proto-loader` 0.8.1 omits the suffix `Entry` of a map's entry type, for which Go rejects
+ * the file, and describes an `optional` field as an ordinary oneof.
  */
 function corrected(bytes: Buffer): Uint8Array {
   const file = descriptor.FileDescriptorProto.decode(bytes);

@@ -39,7 +39,7 @@ function withBoundedSkip(Base: typeof TBinaryProtocol): new (input: Input) => Pr
 
     override skip(type: number, depth?: number): void {
       this.trans.countValue();
-      // The library refuses some UUIDs: findings/thrift-node-refuses-some-uuids.sh.
+      // Thrift 0.24.0 throws on a UUID that is not one of RFC 9562, even when it only skips it.
       if (type === TYPE.UUID) this.trans.read(UUID_BYTES);
       else super.skip(type, depth);
     }

@@ -86,8 +86,8 @@ export function voidReply(header: MessageHeader): Buffer {
 }
 
 /**
- * A `TApplicationException`; `type` is one of `APPLICATION_ERROR`. The library's own class leaves
- * out the type (findings/thrift-node-drops-the-application-exception-type.sh).
+ * A `TApplicationException`; `type` is one of `APPLICATION_ERROR`. The class of Thrift 0.24.0
+ * never sends the type, because it stores it as `type` and writes it from `code`.
  */
 export function applicationErrorReply(
   header: MessageHeader,

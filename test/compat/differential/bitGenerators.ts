@@ -21,7 +21,7 @@ function fieldOperation(draw: Draw, writeChance: number): Nested {
   const type = draw.chance(0.02) ? draw.pick(BAD_TYPES) : `${isSigned ? 'i' : 'u'}${width}`;
   const offset = draw.chance(0.3) ? `#${draw.smallInteger(0, 3)}` : bitOffset(draw);
   if (!draw.chance(writeChance)) return ['GET', type, offset];
-  // Redis saturates at the wrong end for a SET that is almost 2^63 below the field's range.
+  // Redis 8.8.0 saturates at the wrong end for a SET that is almost 2^63 below the field's range.
   const edge =
     (1n << BigInt(Math.min(width - draw.between(0, 1), 62))) - BigInt(draw.between(0, 1));
   const operand = draw.chance(0.5) ? `${draw.pick([edge, -edge])}` : draw.smallInteger(-300, 300);

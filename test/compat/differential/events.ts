@@ -4,8 +4,8 @@ import { RespClient, type RespCommand } from '../../support/respClient.js';
 import { nameOf } from './comparison.js';
 
 /**
- * Whether both servers raise the same events. For a time that has passed, Redis' MSETEX stores the
- * keys and lets them expire, while Orlop deletes them, as SET does on both.
+ * Whether both servers raise the same events. For a time that has passed, the MSETEX of Redis 8.8.0
+ * stores the keys and lets them expire, while Orlop deletes them, as SET does on both.
  */
 export function hasSameEvents(command: RespCommand): boolean {
   const isPast = (word: unknown, at: number): boolean =>

@@ -95,7 +95,7 @@ export const LIST_GENERATORS: Generators = {
   rpoplpush: (draw) => [list(draw), list(draw)],
   llen: list,
   lindex: (draw) => [list(draw), draw.integer()],
-  // Redis cuts the index of LSET to 32 bits.
+  // Redis 8.8.0 cuts the index of LSET to 32 bits.
   lset: (draw) => [list(draw), draw.smallInteger(-8, 8), item(draw)],
   linsert: (draw) => [list(draw), draw.pick(['BEFORE', 'after']), item(draw), item(draw)],
   lrange: (draw) => (draw.chance(0.4) ? [list(draw), 0, -1] : range(draw)),

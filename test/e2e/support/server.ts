@@ -225,7 +225,7 @@ export async function startServer(options: ServerOptions = {}): Promise<TestServ
   const path = options.skipReadiness === true ? '/livez' : '/readyz';
   await until(child, output, async () => (await isHealthy(httpUrl + path, options)) || undefined);
   const stop = (signal: NodeJS.Signals = 'SIGTERM'): Promise<Exit> => {
-    // After `child.kill`, Deno reports the signal in place of the exit code.
+    // After `child.kill`, Deno 2.8.0 reports the signal in place of the exit code.
     if ('deno' in process.versions) process.kill(pid, signal);
     else child.kill(signal);
     return exited;

@@ -1,4 +1,4 @@
-/** Rules for Markdown files: a single title and no broken links. */
+/** Rules for Markdown files: a single title, and no broken links in them or to them. */
 import { existsSync } from 'node:fs';
 import { posix } from 'node:path';
 import { packageFile } from '../../../src/base/packageRoot.js';
@@ -61,6 +61,16 @@ export function linksResolve(source: Source): Finding[] {
     [...text.replace(/`[^`]*`/g, '').matchAll(/\]\(([^)\s]+)\)/g)].flatMap((match) => {
       const problem = linkProblem(source.path, match[1] ?? '');
       return problem === undefined ? [] : [`${source.path}:${number} ${problem}`];
+    }),
+  );
+}
+
+/** Checks the pages and headings of `docs/` that a file names by their paths from the root. */
+export function mentionsResolve(source: Source): Finding[] {
+  return source.text.split('\n').flatMap((text, index) =>
+    (text.match(/(?<![\w/-])docs\/[\w/-]+\.md(#[\w-]+)?/g) ?? []).flatMap((mention) => {
+      const problem = linkProblem('README.md', mention);
+      return problem === undefined ? [] : [`${source.path}:${index + 1} ${problem}`];
     }),
   );
 }

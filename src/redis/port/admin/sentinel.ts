@@ -21,7 +21,7 @@ export interface Instance {
 /** The name that leads to any ready node. */
 const ANY_NODE = 'orlop';
 const ANY_KEY = Buffer.from('k');
-/** node-redis misses `SWITCH_CHANNEL`, and follows the event that Sentinel sends after it. */
+/** node-redis 6.4.0 misses `SWITCH_CHANNEL`, and follows the event that Sentinel sends after it. */
 const REPLICA_CHANNEL = '+slave';
 
 /** The live members that have a plain port. */

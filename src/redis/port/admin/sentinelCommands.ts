@@ -18,7 +18,8 @@ const nameIn = (args: Arguments): string => args[2]?.toString('latin1', 0, QUOTE
 
 /**
  * Undefined only for a name that does not exist, because Predis then asks no other sentinel. Throws
- * `ReplyError` if this node knows no master for the name.
+ * `ReplyError` if this node knows no master for the name. No reply suits every client: redis-rb
+ * 4.8.0 asks the next sentinel after a null, but raises `IDONTKNOW`.
  */
 function findMaster(client: RespClient, args: Arguments): Instance | undefined {
   const byName = mastersFor(client);
