@@ -4,8 +4,13 @@ import { exitWithoutThreads, isResolvingName } from './base/exit.js';
 import { sleep, systemTimers } from './base/timers.js';
 import type { Context } from './cli/context.js';
 import { EXIT } from './cli/exitCodes.js';
+import { titleWithoutSecrets } from './cli/processTitle.js';
 import { run } from './cli/run.js';
 import { detachClosedTerminals } from './cli/shutdown.js';
+
+const args = process.argv.slice(2);
+const title = titleWithoutSecrets(args);
+if (title !== undefined) process.title = title;
 
 // A closed pipe (`orlop scan | head -1`) is not an error. Others, like a full disk, are.
 process.stdout.on('error', (error) => {
@@ -33,7 +38,7 @@ const context: Context = {
   },
   exit: (code) => process.exit(code),
 };
-const exitCode = await run(process.argv.slice(2), context);
+const exitCode = await run(args, context);
 /** Pipe writes are asynchronous, so exiting before they complete would truncate the output. */
 const flush = (output: NodeJS.WriteStream): Promise<void> =>
   new Promise((resolve) => {

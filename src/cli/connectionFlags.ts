@@ -106,7 +106,7 @@ function resolveToken(shell: ClientShell): string | undefined {
     if (token !== undefined && file !== undefined) {
       throw new InputError('set either the token or the token file, not both');
     }
-    if (token !== undefined) return token;
+    if (token !== undefined) return token.trim();
     if (file !== undefined) return readTokenFile(file);
   }
   return undefined;

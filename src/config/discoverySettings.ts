@@ -7,6 +7,7 @@ import {
   checkedText,
   choiceField,
   httpUrlField,
+  pathField,
   type Setting,
   setting,
   textField,
@@ -17,7 +18,6 @@ type Provider = DiscoveryConfig['provider'];
 
 const DNS_LABEL = /^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$/;
 const label = textField(DNS_LABEL, 'must be 1 to 63 lower-case letters, digits and dashes');
-const path = textField(/\S/, 'must be a path');
 
 /** 224.0.0.0/4 and ff00::/8. */
 const MULTICAST_HOST = /^(2(2[4-9]|3\d)\.|ff[\da-f]{2}:)/;
@@ -50,7 +50,7 @@ export const discoverySettings = {
   'kubernetes-statefulset': setting(label, 'name', {
     help: 'StatefulSet of this pod; if that was scaled down, a stopping node is decommissioned',
   }),
-  'kubernetes-account-dir': setting(path, 'dir', {
+  'kubernetes-account-dir': setting(pathField, 'dir', {
     defaultValue: '/var/run/secrets/kubernetes.io/serviceaccount',
     help: "directory with the service account's token, ca.crt and namespace",
   }),
@@ -66,10 +66,10 @@ export const discoverySettings = {
     help: 'ACL token for Consul; prefer ORLOP_CONSUL_TOKEN',
     secret: true,
   }),
-  'consul-token-file': setting(path, 'file', {
+  'consul-token-file': setting(pathField, 'file', {
     help: 'file containing consul-token; read again for each request',
   }),
-  'consul-ca': setting(path, 'file', {
+  'consul-ca': setting(pathField, 'file', {
     help: "PEM file with the CA of the agent's certificate; by default Node's CAs",
   }),
   'multicast-group': setting(groupField, 'address', {

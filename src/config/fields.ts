@@ -14,6 +14,7 @@ import {
 import { messageOf } from '../base/errors.js';
 import { formatSize, formatSizeExactly, parseSize } from '../base/sizes.js';
 import type { MemoryPlan } from './processBudget.js';
+import { expandHome } from './readFile.js';
 
 /** One row of the settings table. */
 export interface Setting<Value> {
@@ -47,12 +48,19 @@ export type ValuesOf<Rows> = {
 type Row<Value, Default> = Omit<Partial<Setting<Value>>, 'schema' | 'defaultValue'> &
   Partial<Pick<Setting<Default>, 'defaultValue'>> & { readonly help: string };
 
-/** Without a `defaultValue`, the setting is optional. The default `format` is `String`. */
+const trimmed = (raw: unknown): unknown => (typeof raw === 'string' ? raw.trim() : raw);
+const lowerCase = (raw: unknown): unknown => (typeof raw === 'string' ? raw.toLowerCase() : raw);
+
+/**
+ * Without a `defaultValue`, the setting is optional. The default `format` is `String`. White space
+ * around a value is ignored, such as the newline of a secret that came from a file.
+ */
 export function setting<Value, const Default extends Value | undefined = undefined>(
-  schema: z.ZodType<Value>,
+  field: z.ZodType<Value>,
   placeholder: string,
   row: Row<NoInfer<Value>, Default>,
 ) {
+  const schema: z.ZodType<Value> = z.preprocess(trimmed, field);
   return { schema, placeholder, format: String, ...row } as Setting<Value | Default>;
 }
 
@@ -69,8 +77,10 @@ export const integerSetting = rangeSetting(integerField, 'number', String);
 export const sizeSetting = rangeSetting(sizeField, 'size', formatSizeExactly);
 export const durationSetting = rangeSetting(durationField, 'time', formatDurationExactly);
 
+export const pathField = textField(/\S/, 'must be a path').transform(expandHome);
+
 export function fileSetting(help: string): Setting<string | undefined> {
-  return setting(textField(/\S/, 'must be a file path'), 'file', { help });
+  return setting(pathField, 'file', { help });
 }
 
 type Format = (value: number) => string;
@@ -102,12 +112,12 @@ export function sizeField(min: number, max: number) {
   return rangeField(parseSize, formatSize, min, max);
 }
 
-const TIER = /^ssd:(.+)$/;
+const TIER = /^ssd:(.+)$/i;
 
 /** A tier such as `ssd:10gb`, from `min` to `max` bytes. */
 export function tierField(min: number, max: number) {
   const parse: Parse = (text) => {
-    const size = TIER.exec(String(text).trim())?.[1];
+    const size = TIER.exec(String(text))?.[1];
     if (size !== undefined) return parseSize(size);
     throw new Error(`"${text}" is not a tier: expected a value like ssd:10gb`);
   };
@@ -126,11 +136,11 @@ export function integerField(min: number, max: number) {
 
 export function booleanField() {
   const values = z.literal([true, false, 'true', 'false'], { error: 'must be true or false' });
-  return values.transform((value) => String(value) === 'true');
+  return z.preprocess(lowerCase, values).transform((value) => String(value) === 'true');
 }
 
 export function choiceField<const Words extends readonly [string, ...string[]]>(words: Words) {
-  return z.enum(words, { error: `must be one of ${words.join(', ')}` });
+  return z.preprocess(lowerCase, z.enum(words, { error: `must be one of ${words.join(', ')}` }));
 }
 
 /** A list of databases, such as `0,2`, as a mask. Empty text is the empty list. */

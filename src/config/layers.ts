@@ -5,16 +5,19 @@
 
 import { createRequire } from 'node:module';
 import type * as Yaml from 'yaml';
-import { InputError } from '../base/errors.js';
+import { InputError, messageOf } from '../base/errors.js';
 import { didYouMean } from '../base/suggestion.js';
 import type { Origin } from './config.js';
 import { readFile } from './readFile.js';
 import { SETTING_NAMES, type SettingName, type Values } from './settings.js';
+import { type Environment, expandVariables } from './variables.js';
 
 /** A setting's value before validation. */
 export interface RawSetting {
   readonly value: unknown;
   readonly origin: Origin;
+  /** The reason why the value is unusable. It is reported only if no other layer overrides it. */
+  readonly problem?: string;
 }
 
 /** The settings given by one source, by name. */
@@ -57,8 +60,6 @@ export function flagLayer(flags: Flags, problems: string[]): Layer {
   }
   return layer;
 }
-
-export type Environment = Readonly<Record<string, string | undefined>>;
 
 const PREFIX = 'ORLOP_';
 
@@ -153,8 +154,17 @@ function describeKey(key: string, index: number): string {
   return /^[\w-]{1,30}$/.test(key) ? `"${key}"` : `number ${index + 1}`;
 }
 
+function expanded(value: unknown, origin: Origin, environment: Environment): RawSetting {
+  if (typeof value !== 'string') return { value, origin };
+  try {
+    return { value: expandVariables(value, environment), origin };
+  } catch (error) {
+    return { value: undefined, origin, problem: messageOf(error) };
+  }
+}
+
 /** Throws `InputError` if the file cannot be read or parsed. */
-export function fileLayer(path: string, problems: string[]): Layer {
+export function fileLayer(path: string, environment: Environment, problems: string[]): Layer {
   const layer = new Map<string, RawSetting>();
   const origin = { kind: 'file', label: `file ${path}` } as const;
   const entries = Object.entries(parseYaml(readFile(path, 'configuration file'), path));
@@ -162,7 +172,7 @@ export function fileLayer(path: string, problems: string[]): Layer {
     if (!SETTING_NAMES.some((name) => name === key)) {
       const hint = didYouMean(key, SETTING_NAMES);
       problems.push(`unknown key ${describeKey(key, index)} in ${path}${hint}`);
-    } else if (value !== null) layer.set(key, { value, origin });
+    } else if (value !== null) layer.set(key, expanded(value, origin, environment));
   }
   return layer;
 }

@@ -14,7 +14,6 @@ import { ORIGINS, PORT_PROTOCOLS, type ProtocolPorts } from './config.js';
 import { toDiscoveryConfig } from './discoverySettings.js';
 import { deriveClusterKey, parseKeys, readKeyFile } from './keys.js';
 import {
-  type Environment,
   environmentLayer,
   type Flags,
   fileLayer,
@@ -32,6 +31,7 @@ import { toJwtConfig } from './securitySettings.js';
 import { defaultOf, getSetting, SETTING_NAMES, type SettingName, type Values } from './settings.js';
 import { toTlsConfig } from './tlsSettings.js';
 import { advertisedGossipPort, mayGossip, RULES, type Rule } from './validation.js';
+import { type Environment, isPlaceholder } from './variables.js';
 
 export function formatValue({ name, value }: EffectiveSetting): string {
   if (value === undefined) return '';
@@ -77,7 +77,7 @@ function readLayers(sources: ConfigSources, problems: string[]): Layer {
   const flags = flagLayer(sources.flags ?? {}, problems);
   const overrides = new Map([...environmentLayer(environment, problems), ...flags]);
   try {
-    return new Map([...(path ? fileLayer(path, problems) : []), ...overrides]);
+    return new Map([...(path ? fileLayer(path, environment, problems) : []), ...overrides]);
   } catch (error) {
     // Without the file, no rule can be judged, but the other layers' names and values can.
     runAll([
@@ -90,11 +90,18 @@ function readLayers(sources: ConfigSources, problems: string[]): Layer {
 
 /** Throws `InputError`. */
 export function validate(name: SettingName, raw: RawSetting): EffectiveSetting {
-  const result = getSetting(name).schema.safeParse(raw.value);
-  if (result.success) return { name, value: result.data, origin: raw.origin };
-  const reason = result.error.issues[0]?.message ?? 'is not valid';
-  const where = raw.origin.kind === 'runtime' ? '' : ` (${raw.origin.label})`;
-  throw new InputError(`${name}: ${reason}${where}`);
+  const fail = (reason: string): never => {
+    const where = raw.origin.kind === 'runtime' ? '' : ` (${raw.origin.label})`;
+    throw new InputError(`${name}: ${reason}${where}`);
+  };
+  const { schema, secret } = getSetting(name);
+  if (raw.problem !== undefined) fail(raw.problem);
+  // The text of a placeholder is in the team's repository, so it must never log anyone in.
+  if (secret && isPlaceholder(String(raw.value).trim()))
+    fail('is a variable that was not expanded, and no secret');
+  const result = schema.safeParse(raw.value);
+  if (!result.success) return fail(result.error.issues[0]?.message ?? 'is not valid');
+  return { name, value: result.data, origin: raw.origin };
 }
 
 function planMemoryFor(layer: Layer, machine: Machine): MemoryPlan {
@@ -137,7 +144,7 @@ function readSecret(name: SettingName, layer: Layer): RawSetting | undefined {
     throw new InputError(`set ${name} or ${name}-file, not both`);
   const path = validate(`${name}-file` as SettingName, file).value as string;
   const label = `${file.origin.label}, read from ${path}`;
-  return { value: read(path).trim(), origin: { kind: file.origin.kind, label } };
+  return { value: read(path), origin: { kind: file.origin.kind, label } };
 }
 
 /** Throws `InputError`. */

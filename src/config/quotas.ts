@@ -16,7 +16,7 @@ function parseQuota(text: string): Quota {
   if (size === undefined) return fail('expected DATABASE=SIZE[:MODE], such as 1=256mb:noeviction');
   const database = Number(number);
   if (!isDatabase(database)) fail(`the database must be ${DATABASE_RULE}`);
-  const mode = QUOTA_MODES.find((name) => name === given);
+  const mode = QUOTA_MODES.find((name) => name === given.toLowerCase());
   if (mode === undefined) return fail(`the mode must be one of ${QUOTA_MODES.join(', ')}`);
   const bytes = parseSize(size);
   if (bytes < KIB) fail('the size must be at least 1kb');

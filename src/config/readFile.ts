@@ -1,6 +1,12 @@
 /** Reads the configuration, token and key files named by the user. */
 import { readFileSync, statSync } from 'node:fs';
+import { homedir } from 'node:os';
 import { codeOf, InputError, messageOf } from '../base/errors.js';
+
+/** Expands `~/`, which no shell has seen in a configuration file, a variable or `--flag=~/path`. */
+export function expandHome(path: string): string {
+  return path.replace(/^~(?=\/|$)/, homedir);
+}
 
 /** Reads a token, trimming whitespace. Throws `InputError`. */
 export function readTokenFile(path: string): string {
@@ -10,7 +16,7 @@ export function readTokenFile(path: string): string {
 /** Reads a text file. Throws `InputError`, which refers to the file by `description`. */
 export function readFile(path: string, description: string): string {
   try {
-    return readFileSync(path, 'utf8');
+    return readFileSync(expandHome(path), 'utf8');
   } catch (error) {
     const reason = codeOf(error) === 'ENOENT' ? 'no such file' : messageOf(error);
     throw new InputError(`cannot read the ${description} ${path}: ${reason}`);

@@ -2,7 +2,7 @@
 import { InputError } from '../base/errors.js';
 import { isLoopback } from './bindAddress.js';
 import type { JwtConfig } from './config.js';
-import { setting, textField, type ValuesOf } from './fields.js';
+import { fileSetting, setting, textField, type ValuesOf } from './fields.js';
 
 const optionalText = (placeholder: string, help: string) =>
   setting(textField(/\S/, 'must not be empty'), placeholder, { help });
@@ -12,12 +12,12 @@ const ALGORITHMS = new RegExp(`^${ALGORITHM}(?:, *${ALGORITHM})*$`);
 const ALGORITHMS_RULE = 'must be signature algorithms such as RS256,ES256 or HS256';
 
 export const securitySettings = {
-  'users-file': optionalText('file', 'YAML file of users and roles; reloaded when it changes'),
-  'firewall-file': optionalText('file', 'YAML file of firewall rules; reloaded when it changes'),
+  'users-file': fileSetting('YAML file of users and roles; reloaded when it changes'),
+  'firewall-file': fileSetting('YAML file of firewall rules; reloaded when it changes'),
   'jwt-issuer': optionalText('text', 'accept JWTs whose iss claim is this'),
   'jwt-audience': optionalText('text', 'value that the aud claim of a JWT must contain'),
   'jwt-client-ids': optionalText('list', 'accept JWTs without aud if their client_id is listed'),
-  'jwt-key-file': optionalText('file', 'public key, JWK Set or HMAC secret for verifying JWTs'),
+  'jwt-key-file': fileSetting('public key, JWK Set or HMAC secret for verifying JWTs'),
   'jwt-jwks-url': optionalText('url', 'URL of the JWK Set for verifying JWTs'),
   'jwt-algorithms': setting(textField(ALGORITHMS, ALGORITHMS_RULE), 'list', {
     defaultValue: 'RS256,ES256,EdDSA',

@@ -30,6 +30,7 @@ import {
   fileSetting,
   integerSetting,
   orNone,
+  pathField,
   type Setting,
   setting,
   sizeSetting,
@@ -135,7 +136,7 @@ const store = {
 };
 
 const data = {
-  'data-dir': setting(textField(/\S/, 'must be a directory path'), 'directory', {
+  'data-dir': setting(pathField, 'directory', {
     help: 'directory of the data log; without it, nothing is persisted',
   }),
   fsync: setting(choiceField(FSYNC_POLICIES), 'when', {

@@ -12,7 +12,7 @@ import { HttpStatusError, pauseAfter } from '../cluster/discovery/httpStatusErro
 import { credentialsOf, namespaceUrl } from '../cluster/discovery/kubernetes.js';
 import type { Decommission } from '../cluster/metadata/decommission.js';
 import type { KubernetesConfig, StatefulSetPod } from '../config/config.js';
-import type { Environment } from '../config/layers.js';
+import type { Environment } from '../config/variables.js';
 
 const REQUEST_TIMEOUT_MS = 3_000;
 const POLL_MS = 2_000;

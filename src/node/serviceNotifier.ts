@@ -12,7 +12,7 @@ import { messageOf } from '../base/errors.js';
 import { loadNativeFunction } from '../base/ffi.js';
 import type { Logger } from '../base/logger.js';
 import type { Timer, Timers } from '../base/timers.js';
-import type { Environment } from '../config/layers.js';
+import type { Environment } from '../config/variables.js';
 
 const NOT_READY_STATUSES = {
   STARTING: 'waiting for the cluster',

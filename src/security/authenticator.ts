@@ -104,15 +104,17 @@ export class Authenticator {
   }
 
   /**
-   * Never rejects. `certificateName` is used if `token` is empty. `mayCheckPassword` is asked when
-   * a password's turn comes, so that guesses sent in parallel cannot outrun the back-off.
+   * Never rejects. `certificateName` is used if the token is empty. `mayCheckPassword` is asked
+   * when a password's turn comes, so that guesses sent in parallel cannot outrun the back-off.
    */
   verify(
-    token: string,
+    given: string,
     certificateName: string | undefined,
     mayCheckPassword: () => boolean,
   ): Verification | Promise<Verification> {
     if (!this.isRequired) return ANONYMOUS;
+    // A secret that was read from a file ends with a newline, which no token or password contains.
+    const token = given.replace(/\r?\n$/, '');
     if (token === '') return this.#verifyCertificate(certificateName);
     if (token.length > MAX_TOKEN_LENGTH) return { reason: 'the token is too long' };
     const login = parsePasswordToken(token);

@@ -192,6 +192,14 @@ describe('orlop serve', () => {
     expect(run).toMatchObject({ code: 2, stderr: expect.stringContaining('EADDRNOTAVAIL') });
   });
 
+  it('keeps its token out of the process list', async () => {
+    const server = await startServer({ flags: ['--auth-token', 'open-sesame'] });
+    const title = readFileSync(`/proc/${server.pid}/cmdline`, 'utf8');
+    expect(title).toContain('--auth-token ***');
+    expect(title).not.toContain('sesame');
+    await server.stop();
+  });
+
   it('reports a port that is in use', async () => {
     const server = await startServer();
     const second = await orlop(['serve', '--port', String(server.port)]);

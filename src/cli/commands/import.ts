@@ -88,7 +88,7 @@ export function redisOptions(shell: Shell<CopyFlags>, side: string, address: str
     throw new InputError(`--${side}-tls-ca needs a rediss:// ${side}; redis:// is not encrypted`);
   return {
     url,
-    password: shell.environment.REDISCLI_AUTH || undefined,
+    password: shell.environment.REDISCLI_AUTH?.replace(/\r?\n$/, '') || undefined,
     ca: ca && readFile(ca, `--${side}-tls-ca file`),
     timeoutMs: resolveConnection(shell).timeoutMs,
   };

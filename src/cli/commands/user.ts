@@ -5,7 +5,7 @@ import type { Document } from 'yaml';
 import { InputError } from '../../base/errors.js';
 import { systemRandom } from '../../base/random.js';
 import { didYouMean } from '../../base/suggestion.js';
-import { readFile } from '../../config/readFile.js';
+import { expandHome, readFile } from '../../config/readFile.js';
 import { createApiKey, hashApiKey, hashPassword } from '../../security/credentialHashing.js';
 import { USER_NAME, USER_NAME_RULE } from '../../security/names.js';
 import { roleNames } from '../../security/roles.js';
@@ -34,7 +34,7 @@ const MAX_PASSWORD_LENGTH = 1024;
 
 function fileOf({ flags, environment }: Shell<UserFlags>): string {
   const file = flags.usersFile ?? environment.ORLOP_USERS_FILE;
-  if (file) return file;
+  if (file) return expandHome(file);
   throw new InputError('name the users file with --users-file or ORLOP_USERS_FILE');
 }
 

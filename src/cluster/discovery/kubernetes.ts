@@ -11,8 +11,8 @@ import { codeOf, InputError } from '../../base/errors.js';
 import { canonicalHost, endpointOf } from '../../base/hosts.js';
 import { retryAfterMs } from '../../base/retryAfter.js';
 import type { KubernetesConfig } from '../../config/config.js';
-import type { Environment } from '../../config/layers.js';
 import { readFile } from '../../config/readFile.js';
+import type { Environment } from '../../config/variables.js';
 import type { SeedSource } from './discovery.js';
 import {
   type ApiRequest,

@@ -336,7 +336,7 @@ describe('configFromFlags', () => {
     [{ port: 70_000 }, /must be from 0 to 65535/],
     [{ memory: Number.NaN }, /memory: "NaN" is not a size/],
     [{ drainTimeout: -1 }, /"-1" is not a duration/],
-    [{ dataDir: 7 }, /must be a directory path/],
+    [{ dataDir: 7 }, /must be a path/],
   ])('rejects %o', (flags, message) => {
     expect(() => configFromFlags(flags as Flags)).toThrow(message);
   });

@@ -283,6 +283,16 @@ it('the back-off of one address does not make the same password wrong for anothe
   expect(outcomes).toEqual(['RATE_LIMITED', 'UNAUTHENTICATED', 'BUSY']);
 });
 
+it('ignores the final newline of a token or a password, and nothing else', async () => {
+  const hash = await hashPassword('pass ', seededRandom(1));
+  const users = parseUsersFile(`users: {ann: {roles: [], password: "${hash}"}}`, 'f');
+  const harness = new AccessHarness({ tokenDigest: digestToken('right'), users });
+  expect(await harness.outcomeOf('right\n')).toBe('(auth-token)');
+  expect(await harness.outcomeOf(passwordToken('ann', 'pass \r\n'))).toBe('ann');
+  expect(await harness.outcomeOf(passwordToken('ann', 'pass\n'))).toBe('UNAUTHENTICATED');
+  expect(await harness.outcomeOf('\n')).toBe('UNAUTHENTICATED');
+});
+
 describe('at an address that clients share', () => {
   const rules = firewall('login-backoff: {failures: 2}');
   const policyWith = async (password: string) => {
