@@ -4,6 +4,10 @@
  * thus copied once more, and no two copies of a key overlap. A name has no database, so it is
  * looked up in all of them. Whenever changes may have been missed, the import starts over.
  * Redis does not report what consumers do to a stream, so the last round copies all streams again.
+ *
+ * Replication (PSYNC) would be exact, but managed services forbid it, and it needs a parser for
+ * each version of RDB and for every write command. Keyspace notifications need CONFIG SET, and do
+ * not report a flush. SWAPDB sends no invalidation, and is noticed in INFO commandstats.
  */
 import { backoffMs } from '../../base/backoff.js';
 import { systemClock } from '../../base/clock.js';

@@ -1,6 +1,9 @@
 /**
  * Writes an imported value with its TTL, in one atomic request. Only a collection that exceeds the
  * limits of a request is written in parts, which the last one makes visible.
+ *
+ * The value is written in place, because a temporary key would need the same slot, the same
+ * permissions and room of its own.
  */
 import { systemClock } from '../../base/clock.js';
 import { databaseOf, higherVersion, nameOf } from '../../base/databases.js';

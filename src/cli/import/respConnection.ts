@@ -1,6 +1,9 @@
 /**
  * A pipelined connection to Redis. It speaks RESP2, as every version and every proxy does, and
  * sends the commands of one tick in one write.
+ *
+ * A general client takes longer for a command than the rest of the import takes for a key (`npm run
+ * bench -- import`).
  */
 import { connect, type Socket } from 'node:net';
 import { connect as connectTls } from 'node:tls';

@@ -1,4 +1,8 @@
-/** Problem details (RFC 9457): the body of every HTTP error. */
+/**
+ * Problem details (RFC 9457): the body of every HTTP error.
+ *
+ * The `type` is a URN, because a node cannot promise a URL that resolves.
+ */
 import type * as schemas from './responseSchemas.js';
 import type { DocumentOf } from './responseSchemas.js';
 

@@ -2,6 +2,8 @@
  * Decodes the calls of schemas/thrift/orlop.thrift directly to operations. Generated code would
  * trust the sizes of lists, and build several more objects for each key. The tests keep this file
  * and `replies.ts` true to the IDL by using generated clients.
+ *
+ * After a change of the IDL, `npm run generate -- thrift` regenerates those clients.
  */
 
 import type { ScanPageRequest } from '../../admin/diagnostics/keyListRequest.js';

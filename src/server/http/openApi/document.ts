@@ -1,4 +1,12 @@
-/** Builds `/openapi.json` from the route table and the zod schemas. Loaded on first use. */
+/**
+ * Builds `/openapi.json` from the route table and the zod schemas. Loaded on first use.
+ *
+ * The document is generated, because one that is written by hand drifts from the server. It is
+ * public, since it has neither data nor the node's version. Only its test forbids undocumented
+ * fields in a response: the published schemas allow them, so that generated clients survive an
+ * upgrade. A new route needs an entry in `endpoints.ts`, and a new field one in
+ * `responseSchemas.ts`.
+ */
 import { z } from 'zod';
 import * as adminRequests from '../../../admin/requestSchemas.js';
 import { HTTP_ROUTES, type HttpRoute, isPublic } from '../../../protocol/http/httpRoutes.js';
