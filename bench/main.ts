@@ -70,6 +70,7 @@ const BENCHES: Readonly<Record<string, Bench>> = {
   'near-cache': { run: async (s) => (await import('./server/nearCache.js')).benchNearCache(s) },
   overview: { program: () => import('./overview.js') },
   commands: { program: () => import('./commands/main.js') },
+  features: { program: () => import('./features/main.js') },
   memory: { program: () => import('./memory/main.js') },
   trace: { program: () => import('./trace/main.js') },
   curve: { program: () => import('./trace/curve/main.js') },

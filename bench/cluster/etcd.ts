@@ -55,7 +55,7 @@ async function leaderOf(clients: readonly Etcd3[]): Promise<Etcd3> {
 export async function withEtcd<T>(
   { path, name }: EtcdBinary,
   directory: string,
-  work: (contender: Contender) => Promise<T>,
+  work: (contender: Contender, leaderUrl: string) => Promise<T>,
 ): Promise<T> {
   const { Etcd3 } = await import('etcd3');
   const ports = new Set<number>();
@@ -80,16 +80,18 @@ export async function withEtcd<T>(
   const clients = clientUrls.map((hosts) => new Etcd3({ hosts }));
   try {
     await waitUntilHealthy(clientUrls);
-    const { kv } = await leaderOf(clients);
+    const leader = await leaderOf(clients);
+    const { kv } = leader;
     const value = Buffer.from(VALUE);
-    return await work({
+    const contender: Contender = {
       system: 'etcd',
       name,
       pids: children.flatMap(({ pid }) => pid ?? []),
       write: (key) => kv.put({ key: Buffer.from(key), value }),
       // A range request is linearizable unless it sets `serializable`.
       read: async (key) => (await kv.range({ key: Buffer.from(key) })).kvs[0]?.value.toString(),
-    });
+    };
+    return await work(contender, clientUrls[clients.indexOf(leader)] as string);
   } finally {
     for (const client of clients) client.close();
     process.off('exit', kill);
