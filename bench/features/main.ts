@@ -34,8 +34,14 @@ interface Flags extends PeerFlags {
 const SETUP_NAMES = Object.keys(SETUPS) as SetupName[];
 const SIDE_NAMES = Object.keys(SIDES) as SideName[];
 /** These warm up the servers. Orlop appends every write, so it first touches all of its memory. */
-const WARM_UP = ['set, 18 KB', 'get, small object', 'set, small object'];
-const WARM_UP_TIMING: Timing = { rounds: 1, sliceMs: 400 };
+const WARM_UP = [
+  'set, 18 KB',
+  'get, small object',
+  'set, small object',
+  'hashes.incr',
+  'strong.set',
+];
+const WARM_UP_TIMING: Timing = { rounds: 1, sliceMs: 150 };
 const LEGEND = `Ratios to the cheapest rival, then µs per call: the CPU of the application / of the
 servers, with 64 callers / the time with one caller.`;
 
@@ -47,7 +53,7 @@ function commandLine(): Command {
     .option('--setup <names...>', SETUP_NAMES.join(', '), oneOf('setups', SETUP_NAMES))
     .option('--side <names...>', SIDE_NAMES.join(', '), oneOf('sides', SIDE_NAMES))
     .option('--rounds <number>', 'rounds; the median is reported', positiveInteger, 3)
-    .option('--seconds <number>', 'measured time per round, row and side', positiveNumber, 0.055)
+    .option('--seconds <number>', 'measured time per round, row and side', positiveNumber, 0.05)
     .option('--etcd <path>', 'etcd binary (default: from conda-forge)')
     .option('--profile <dir>', 'write a CPU profile of each side, and skip the general warm-up');
 }
@@ -67,8 +73,8 @@ async function runSetup(setup: SetupName, flags: Flags, environment: Environment
         defer(() => application.stop());
         applications.push(application);
       }
-      const measure = (feature: Feature, timing: Timing, sides = applications) =>
-        measureRow(feature, sides, timing).catch((cause: unknown) => {
+      const measure = (feature: Feature, timing: Timing) =>
+        measureRow(feature, applications, timing).catch((cause: unknown) => {
           throw new Error(`${title}, ${feature.name}, ${messageOf(cause)}`, { cause });
         });
       const warmUp = FEATURES.filter((row) => !flags.profile && WARM_UP.includes(row.name));
@@ -88,6 +94,8 @@ async function main(): Promise<void> {
   const [redis] = await findPeers(flags, print, ['redis']);
   if (redis === undefined) throw new Error('this benchmark needs Redis');
   installLibraries();
+  // Each server has a listener that ends it with this process.
+  process.setMaxListeners(Number.POSITIVE_INFINITY);
   print(`${redis.name}. ${LEGEND}`);
   const isWanted = (side: SideName): boolean => flags.side?.includes(side) ?? true;
   const results: Result[] = [];

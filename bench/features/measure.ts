@@ -12,10 +12,14 @@ import { SIDES, type SideName } from './sides.js';
 export const CALLERS = 64;
 /** Replication that continues after the last reply is part of the cost. */
 const DRAIN_MS = 3;
+/** A warm-up ends when so many slices in a row have not been much cheaper than all before them. */
+const STEADY_SLICES = 2;
+const MUCH_CHEAPER = 0.9;
+const MAX_WARM_UP_SLICES = 10;
 
 export interface Timing {
   readonly rounds: number;
-  /** Of one side in one round. The warm-up takes as long as all rounds. */
+  /** Of one side in one round. */
   readonly sliceMs: number;
 }
 
@@ -81,6 +85,17 @@ export class Application {
     return { ...slice, serverSeconds: this.#serverSeconds() - before };
   }
 
+  /** V8 compiles on other threads, whose time would count as that of the calls. */
+  async warmUp(callers: number, ms: number): Promise<void> {
+    let lowest = Number.POSITIVE_INFINITY;
+    for (let n = 0, steady = 0; n < MAX_WARM_UP_SLICES && steady < STEADY_SLICES; n++) {
+      const { cpuSeconds, serverSeconds, calls } = await this.measure(callers, ms);
+      const cost = (cpuSeconds + serverSeconds) / calls;
+      steady = cost < MUCH_CHEAPER * lowest ? 0 : steady + 1;
+      lowest = Math.min(lowest, cost);
+    }
+  }
+
   async stop(): Promise<void> {
     if (this.#child.connected) this.#child.disconnect();
     await this.#exited;
@@ -97,7 +112,7 @@ export async function measureRow(
   for (const application of applications) {
     if (feature[SIDES[application.side].kind] === undefined) continue;
     if (!(await application.ask({ type: 'prepare', row: feature.name }))) continue;
-    await application.run(callers, rounds * sliceMs);
+    await application.warmUp(callers, sliceMs);
     slices.set(application, []);
   }
   for (let round = 0; round < rounds; round++)
