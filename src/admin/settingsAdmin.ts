@@ -1,6 +1,13 @@
 /**
  * Changes the settings of this node and of its peers. Each node validates, applies and audits a
- * change by itself, and keeps it only in memory. See docs/reference/settings.md.
+ * change by itself, and keeps it only in memory. See docs/reference/cli.md.
+ *
+ * In the cluster's metadata, a change would need a majority, which may be missing just when the
+ * change is needed. Rewriting the file fails on a read-only mount, and the next deployment undoes
+ * it. Two-phase commit would make refusals atomic, but not failures.
+ *
+ * Only two settings spread by themselves: `quota`, because a node without it would evict keys that
+ * its peers protect, and `notify-keyspace-events`, which libraries set once, on one node.
  */
 import { messageOf } from '../base/errors.js';
 import { ignore } from '../base/ignore.js';

@@ -3,6 +3,10 @@
  * The kubelet sends the same signal for a restart, so the node reads the StatefulSet. When in doubt
  * it stays a member: it then keeps its data, and the cluster replaces it after `replace-after` if
  * it does not return.
+ *
+ * Not a preStop command, which would need an administrator's credentials and memory for a second
+ * process. Not a Helm hook, which sees neither `kubectl scale` nor the plain manifests. Not an
+ * operator, which is another program to run and to trust.
  */
 import { messageOf } from '../base/errors.js';
 import type { Logger } from '../base/logger.js';

@@ -4,7 +4,8 @@
  *
  * A viewer polls. Its first poll opens a subscription, and each one takes what has been kept since
  * the last: all matching requests, or a uniform sample of them (Vitter's algorithm R). So a slow
- * viewer holds up nothing, and one that is gone is forgotten when its lease ends.
+ * viewer holds up nothing, and one that is gone is forgotten when its lease ends. A stream would
+ * need flow control and cleanup across threads and nodes.
  */
 import { asBuffer } from '../base/asBuffer.js';
 import type { Clock } from '../base/clock.js';

@@ -1,7 +1,7 @@
 /** The life of one cluster, from empty hosts on. Each test builds on those before it. */
 import { createHash, type X509Certificate } from 'node:crypto';
 import { once } from 'node:events';
-import { createReadStream, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
+import { createReadStream, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -642,17 +642,5 @@ describe('orlop_tls_mode: plaintext', () => {
     await play('upgrade.yml', PLAINTEXT);
     expect((await fetch(`http://${addressOf('cache-1')}:7700/readyz`)).status).toBe(200);
     expect(await ssh('cache-1', 'orlop cluster status')).toContain('cluster orlop');
-  });
-});
-
-describe('docs/operating/ansible.md', () => {
-  it('has a table row for every variable', () => {
-    const page = readFileSync(packageFile('docs', 'operating', 'ansible.md'), 'utf8');
-    const names = readdirSync(packageFile('ansible', 'roles')).flatMap((role) => {
-      const specs = packageFile('ansible', 'roles', role, 'meta', 'argument_specs.yml');
-      return readFileSync(specs, 'utf8').match(new RegExp(`\\b${role}_\\w+(?=:)`, 'g')) ?? [];
-    });
-    expect(names).toContain('orlop_package');
-    expect(names.filter((name) => !page.includes(`\n| \`${name}\` |`))).toEqual([]);
   });
 });

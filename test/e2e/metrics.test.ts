@@ -1,4 +1,4 @@
-/** Checks that docs/operating/monitoring.md documents exactly the metrics that a node exports. */
+/** Checks that docs/reference/metrics.md documents exactly the metrics that a node exports. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
@@ -7,12 +7,12 @@ import { tempDir } from '../support/tempDir.js';
 import { fetchTls, makeCertificate, writeCertificate } from './support/certificates.js';
 import { startServer } from './support/server.js';
 
-const DOCS = readFileSync(packageFile('docs', 'operating', 'monitoring.md'), 'utf8');
+const DOCS = readFileSync(packageFile('docs', 'reference', 'metrics.md'), 'utf8');
 
 const folder = tempDir();
 
 describe('the metrics of a node with all features enabled', () => {
-  it('match those documented in docs/operating/monitoring.md', async () => {
+  it('match those documented in docs/reference/metrics.md', async () => {
     const certificate = await makeCertificate();
     const tls = { ca: certificate.cert };
     const server = await startServer({

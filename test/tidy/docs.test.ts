@@ -11,6 +11,7 @@ import { STATUS, STATUSES } from '../../src/protocol/status.js';
 import { describeCommands } from '../../src/redis/port/admin/introspectionCommands.js';
 import { SERVER_COMMANDS } from '../../src/redis/port/serverCommandTable.js';
 import { linksResolve, mentionsResolve, oneTitle } from './rules/markdown.js';
+import { ansibleTables } from './support/ansibleTables.js';
 import { settingsTable } from './support/settingsTable.js';
 import { findings, sourceAt, sourcesMatching } from './support/sources.js';
 import { nodesOf } from './support/syntax.js';
@@ -160,6 +161,15 @@ describe('the configuration guide', () => {
 
   it('lists every setting', () => {
     expect(undocumented(page, SETTING_NAMES)).toEqual([]);
+  });
+});
+
+describe('the list of Ansible variables', () => {
+  it('is up to date (npm run generate -- docs)', async () => {
+    const page = 'docs/reference/ansible.md';
+    const { text } = sourceAt(page);
+    expect(tablesOf(text)).toEqual(['variables']);
+    await expect(withTables(text, ansibleTables)).toMatchFileSnapshot(packageFile(page));
   });
 });
 

@@ -1,6 +1,7 @@
 /**
  * Seed discovery. Sources list addresses as `HOST:GOSSIP_PORT`. They are polled and their names
  * resolved every few seconds, so changes to a file or to DNS take effect without a restart.
+ * A source can be down or wrong, so an address that disappears from it removes no member.
  */
 import { canonicalHost, endpointOf, isIp } from '../../base/hosts.js';
 import type { Timer, Timers } from '../../base/timers.js';

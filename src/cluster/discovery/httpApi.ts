@@ -1,6 +1,7 @@
 /**
  * Requests to a provider's HTTP API, limited in time and size. Errors never quote a response, which
  * could repeat a token. Redirects are not followed, for the same reason.
+ * The providers need only a few calls, and the official Kubernetes client does not load on Node 20.
  */
 import { request as httpRequest, type IncomingMessage } from 'node:http';
 import { request as httpsRequest } from 'node:https';

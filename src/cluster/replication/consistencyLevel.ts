@@ -4,7 +4,7 @@
  * groups and needs a majority of each, so its quorums intersect those of either group alone.
  *
  * With quorum writes and quorum reads, a read sees every write acknowledged before it began. This
- * is not linearizability; docs/operating/cluster.md lists the guarantees.
+ * is not linearizability; docs/guarantees.md lists the guarantees.
  */
 import type { ConsistencyLevel } from '../../protocol/consistencyLevel.js';
 

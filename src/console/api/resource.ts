@@ -1,4 +1,7 @@
-/** Loads data for a component, once or repeatedly. */
+/**
+ * Loads data for a component, once or repeatedly. At one update in several seconds, a WebSocket
+ * would save little over polling, and would add a second API.
+ */
 import { useCallback, useEffect, useRef, useState } from 'react';
 import { systemTimers, type Timer } from '../../base/timers.js';
 import { ApiError, requestJson } from './http.js';

@@ -1,7 +1,12 @@
 /**
  * A bounded queue between the logger and one sink. The logger never waits: a sink has one batch at
- * a time, and when the queue is full its oldest lines are dropped and counted
- * (docs/operating/monitoring.md).
+ * a time, and when the queue is full its oldest lines are dropped and counted. The newest are
+ * kept because they explain an exit.
+ *
+ * The sinks are our own, because the queue must know whether a batch has arrived. pino-socket 8.0.0
+ * and pino-roll 4.0.0 buffer without a limit, pino-loki 3.0.0 loses a line on status 503, and
+ * pino-syslog 4.0.0 writes the priority NaN for levels that are labels. They run on the main
+ * thread, because the volume is low. There is no OTLP sink: a collector can read a file or syslog.
  */
 import { messageOf } from '../../base/errors.js';
 import type { Timer, Timers } from '../../base/timers.js';

@@ -1,5 +1,5 @@
 /**
- * One thread's record of client requests (docs/operating/monitoring.md). A request is counted once,
+ * One thread's record of client requests (docs/reference/metrics.md). A request is counted once,
  * on the thread where it arrives, when its response is sent. The pipeline does that for sessions
  * that have a `protocol`. HTTP and the Redis port, whose requests are not native ones, do it
  * themselves:
@@ -11,6 +11,10 @@
  *   series.count(database, outcome, requests);
  *   series.time(durationMs, requests);
  *   if (recorder.slowLog.isSlow(durationMs)) recorder.slowLog.add(…);
+ *
+ * The store's counters cannot serve instead: they miss quorum reads and strong keys, and show a
+ * forwarded request on another node. Counting and sampling may cost 3 % of a pipelined GET, which
+ * is less than a few reads of the clock.
  */
 import type { Clock } from '../../base/clock.js';
 import { isDatabase } from '../../base/databases.js';

@@ -1,6 +1,9 @@
 /**
  * Serves the built console. A thread reads all of its files on the first request, a few hundred
  * kilobytes, and a request only selects among them, so no path from a client reaches the disk.
+ *
+ * The page shows untrusted keys and values, and a script in it could read the user's credential.
+ * So its Content-Security-Policy allows only these files, and requires Trusted Types.
  */
 import { readdirSync, readFileSync } from 'node:fs';
 import { extname } from 'node:path';

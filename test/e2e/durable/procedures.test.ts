@@ -1,5 +1,5 @@
 /**
- * The procedures of docs/operating/cluster.md, one after the other, on clusters with cache keys,
+ * The procedures of docs/operating/, one after the other, on clusters with cache keys,
  * strong keys and a held lock. bootstrap-expect.test.ts does the same for `--bootstrap-expect`.
  */
 import { randomBytes } from 'node:crypto';

@@ -1,5 +1,5 @@
 ---
-# docs/operating/ansible.md describes every variable.
+# docs/reference/ansible.md describes every variable.
 
 # The tarball from `npm run pack:server`, on the control machine.
 orlop_package: /srv/orlop/orlop-server-0.2.0-linux-x64.tgz

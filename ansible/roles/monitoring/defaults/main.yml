@@ -1,5 +1,5 @@
 ---
-# docs/operating/ansible.md describes every variable.
+# docs/reference/ansible.md describes every variable.
 monitoring_user: prometheus
 monitoring_tls_cert_file: "{{ _monitoring_secrets_dir }}/clients/{{ monitoring_user }}.pem"
 monitoring_tls_key_file: "{{ _monitoring_secrets_dir }}/clients/{{ monitoring_user }}.key"

@@ -1,5 +1,5 @@
 ---
-# docs/operating/ansible.md describes every variable.
+# docs/reference/ansible.md describes every variable.
 orlop_cluster_name: orlop
 orlop_listen_address: "{{ orlop_address }}"
 orlop_port: 7700
