@@ -24,7 +24,7 @@ const JOBS = 10_000;
 const LONG = { timeout: 600_000 };
 
 const GUIDE = readFileSync(packageFile('docs', 'guides', 'databases.md'), 'utf8');
-const [SERVE, ...EXAMPLES] = commandsOf(GUIDE);
+const [SERVE, ...EXAMPLES] = commandsOf(GUIDE.slice(GUIDE.indexOf('\n## Job queues\n')));
 
 const folder = tempDir();
 let redis: RedisServer;
