@@ -26,7 +26,7 @@ export {
   H_WORKSPACES_AT, H_LARGE_STAGING_BYTES, STATIC_END, H_SLOT_KEYS_AT, H_EVENT_CLASSES,
   WORKSPACE_BYTES, L_CUT_WORD, L_CACHE_RECORDS, H_DELETES_HORIZON, H_LOCK_SPINS, KEY_LOCKS,
   KEY_LOCKS_AT, L_WRITING, L_COMMIT, H_DUE_FIELDS_AT, H_ALWAYS_DURABLE, feedRing as feedAt,
-  H_EXPIRY_HORIZON, H_INCOMPLETE_DATABASES,
+  H_EXPIRY_HORIZON, H_INCOMPLETE_DATABASES, H_WITHHELD_END, H_TAKEOVER_VERSION, H_COUNTS_TOUCHES,
 } from "./base/layout";
 export { copyVectors } from "./base/bytes";
 export * from "./base/permissions";
@@ -35,6 +35,7 @@ export { rejectWrites } from "./base/readOnly";
 export { setReadOnlyDatabases } from "./base/readOnly";
 export { expectLocations } from "./memory/stub";
 export { setMasterLease } from "./memory/masterLease";
+export { withhold } from "./memory/withholding";
 export { sipHash13 } from "./base/siphash";
 export { SLOTS, fillCrcTables, slotOf } from "./base/slot";
 export {

@@ -136,6 +136,9 @@ export const H_CLEAR_VERSION: u32 = 320;
 export const H_LOCAL_CLEAR_VERSION: u32 = 328;
 /** The highest version known from the data log or from peers. Written by the host. */
 export const H_OBSERVED_VERSION: u32 = 336;
+/** Written by the host, a u64 and a flag: see `versionOfTouch`. */
+export const H_TAKEOVER_VERSION: u32 = 344;
+export const H_COUNTS_TOUCHES: u32 = 352;
 export const H_OVERFLOW_BUMP: u32 = 384;
 /** `shrink.ts`: the obsolete overflow buckets, the entry being moved, the chains left to do. */
 export const H_OBSOLETE_OVERFLOWS: u32 = 392;
@@ -175,6 +178,9 @@ export const H_FREEING_LANE: u32 = 3984;
 export const H_REMOVED_TREES: u32 = 3992;
 /** A u64: see `lostBuilds.ts`. */
 export const H_LOST_BUILDS: u32 = 4000;
+/** A u64 each: see `withholding.ts`. */
+export const H_WITHHELD: u32 = 800;
+export const H_WITHHELD_END: u32 = 808;
 /** A u64: see `masterLease.ts`. */
 export const H_MASTER_LEASE: u32 = 816;
 /** Written by the host, a u64: see `expiryHorizon.ts`. */

@@ -7,7 +7,8 @@ import { CLEAR_TARGETS, databaseOf } from "../base/database";
 import { tierMinBytes } from "../base/layout";
 import {
   COMMAND_CLEAR, COMMAND_DELETE, COMMAND_GET, COMMAND_INCR, COMMAND_MERGE, COMMAND_NONE,
-  COMMAND_PING, COMMAND_SCAN, COMMAND_SET, COMMAND_TOUCH, PERMISSION_PEER, authorize,
+  COMMAND_PING, COMMAND_SCAN, COMMAND_SET, COMMAND_TOUCH, PERMISSION_PEER, PERMISSION_REMOTE,
+  authorize,
 } from "../base/permissions";
 import { isReadOnlyDatabase, readOnlyDatabases, readOnlyStatus } from "../base/readOnly";
 import {
@@ -27,6 +28,7 @@ import { hasMasterLease, isMasterOnly } from "../memory/masterLease";
 import { isCollection, isPart } from "../memory/packed";
 import { isDurable } from "../memory/quota";
 import { CLEAR_VERSION_MAX, VERSION_MAX, nowMs } from "../memory/version";
+import { withheldVersion } from "../memory/withholding";
 import { isApplyingBatch } from "../table/consistentCut";
 import { EDIT_HEADER_BYTES, RENEWAL_BYTES, isFeedEnabled, setOrigin } from "../table/feed";
 import { awaitUnlocked, beginClear, beginKeyWrite, endKeyWrite, lockOf } from "../table/keyLocks";
@@ -35,7 +37,7 @@ import { remove } from "./delete";
 import { get, offer, readNotice } from "./get";
 import { incr } from "./incr";
 import { fill, lease } from "./lease";
-import { merge } from "./merge";
+import { merge, mergeRemote } from "./merge";
 import { mayMiss, removeIfMissed } from "./missedWrite";
 import { ping } from "./ping";
 import { purge } from "./purge";
@@ -137,7 +139,7 @@ export function dispatch(op: u32, hash: u64, permissions: u32, arrivalMs: u32): 
   const status = validate(op, permissions, arrivalMs);
   if (status != STATUS_OK) return reject(op, status);
   if (!awaitCommits(op, hash)) return LOCKED;
-  setSeesRetained(hasExpiryHorizon() && isForCopy(op));
+  setSeesRetained((hasExpiryHorizon() || withheldVersion != 0) && isForCopy(op));
   const outcome = mayMiss(op) ? runOrRemove(op, hash, permissions) : run(op, hash, permissions);
   setSeesRetained(false);
   endKeyWrite();
@@ -211,7 +213,8 @@ function runTierOperation(op: u32, hash: u64): u32 {
 function runRecord(op: u32, hash: u64, permissions: u32): u32 {
   // Replication would take the record of a purge for an empty value.
   setOrigin(op == OP_PURGE ? PERMISSION_PEER : permissions & PERMISSION_PEER);
-  const outcome = op == OP_MERGE ? merge(hash) : op == OP_PURGE ? purge(hash) : clear();
+  const outcome = op != OP_MERGE ? (op == OP_PURGE ? purge(hash) : clear())
+    : permissions & PERMISSION_REMOTE ? mergeRemote(hash) : merge(hash);
   setOrigin(0);
   return outcome;
 }

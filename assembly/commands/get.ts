@@ -10,7 +10,9 @@ import {
 } from "../base/wire";
 import { valueFingerprint } from "../memory/fingerprint";
 import { isRenewed, itemBaseVersion, itemType, itemVersion } from "../memory/item";
-import { isAlive, isCleared, isTombstone, replicatedVersion } from "../memory/itemStatus";
+import {
+  isAlive, isCleared, isExpired, isTombstone, isWithheld, replicatedVersion,
+} from "../memory/itemStatus";
 import { sampleRead, turnHitIntoMiss } from "../memory/keySample";
 import { awaitsDisk, isStub } from "../memory/stub";
 import { intactMs, isTagKey } from "../memory/tagKeys";
@@ -167,7 +169,10 @@ function miss(hash: u64, item: u32): u32 {
     sample(hash, 0);
   }
   if (!has(FLAG_PEEK | FLAG_INSPECT)) count(COUNTER_GET_MISS);
-  else if (has(FLAG_PEEK) && has(FLAG_WITH_META | FLAG_NO_VALUE)) return respondAbsent(hash, item);
+  else if (has(FLAG_PEEK) && has(FLAG_WITH_META | FLAG_NO_VALUE)) {
+    // With its version, a withheld value would count as deleted.
+    return respondAbsent(hash, item != 0 && isWithheld(item) && !isExpired(item) ? 0 : item);
+  }
   return respondStatus(STATUS_NOT_FOUND);
 }
 

@@ -20,17 +20,20 @@ import {
   itemVersion, lifetimeFor,
 } from "../memory/item";
 import {
-  compareValue, copyValue, isExpiredByClock, isExpiredForPeers, isLease, valueLength as lengthOf,
+  compareValue, copyValue, isExpiredByClock, isExpiredForPeers, isLease, isWithheld,
+  valueLength as lengthOf,
 } from "../memory/itemStatus";
 import { digestOf, isLargeCollection, isPart } from "../memory/packed";
 import { fitsArena } from "../memory/pendingItem";
+import { isDurable } from "../memory/quota";
 import { digestOfValue } from "../memory/renewal";
 import { LOCATION_NONE, isStub, itemLocation, setLocation, stubLength } from "../memory/stub";
 import { noteDelete } from "../memory/tagKeys";
 import { isTree } from "../memory/treeNode";
 import { clearVersionOf, nowMs, recordIssued } from "../memory/version";
 import { isApplyingBatch } from "../table/consistentCut";
-import { setTiedVersion } from "../table/feed";
+import { evictionWatermark } from "../table/evictionWatermark";
+import { RECORD_PURGE, prepareRemoval, publishRecord, setTiedVersion } from "../table/feed";
 import { mergeEdit } from "./edit";
 import { awaitValue } from "./pendingReads";
 import {
@@ -83,16 +86,34 @@ export function merge(hash: u64): u32 {
   }
 }
 
+/**
+ * Applies a record from the stream of a remote cluster. If the key is absent, a later write may
+ * have been evicted, and a late write or a renewal would bring back the value that it replaced. So
+ * as in a resync, a value enters only above the eviction watermark. The log may still have an older
+ * value, which must not return after a restart.
+ */
+export function mergeRemote(hash: u64): u32 {
+  const version = field(FLAG_VERSION);
+  if (version == 0 || version > evictionWatermark(hash, keyAt, keyLength)) return merge(hash);
+  if (has(FLAG_TOMBSTONE) || isDurable(databaseOf(keyAt, keyLength))) return merge(hash);
+  lookUp(hash, keyAt, keyLength);
+  if (current != 0 || (present != 0 && itemVersion(present) >= version)) return merge(hash);
+  if (!prepareRemoval(keyAt, keyLength, version - 1, RECORD_PURGE)) return DEFERRED;
+  publishRecord();
+  return respondSuperseded();
+}
+
 /** The log may have two values of the base version, of which only one has been renewed. */
 function checkRenewed(): u32 {
   const isRenewed = digestOfValue(kind(), valueAt, valueLength) == u32(fieldOrZero(FLAG_DIGEST));
   return isRenewed ? fitsArena(keyLength, valueLength, true) : STATUS_BAD_REQUEST;
 }
 
-/** A host that has read the key for a client has found a retained item absent. */
+/** A host that has read the key for a client has found a retained or withheld item absent. */
 function isCurrentVersion(version: u64): bool {
   if (current == 0) return version == 0;
-  return version == 0 ? isExpiredByClock(current) : version == itemVersion(current);
+  if (version != 0) return version == itemVersion(current);
+  return isExpiredByClock(current) || isWithheld(current);
 }
 
 /**

@@ -9,7 +9,7 @@ import {
   FLAG_IF_PRESENT, FLAG_VERSION, OP_INCR, OP_SET, OP_TOUCH, TYPE_SIBLINGS,
 } from "../base/wire";
 import { itemExpiryMs } from "../memory/item";
-import { TOMBSTONE_GRACE_MS, isLease, isTombstone } from "../memory/itemStatus";
+import { TOMBSTONE_GRACE_MS, isLease, isTombstone, isWithheld } from "../memory/itemStatus";
 import { nowMs } from "../memory/version";
 import { isIncomplete } from "../table/incompleteDatabases";
 import { removeKey } from "./delete";
@@ -21,7 +21,7 @@ const SHORT_LIFE_MS: u64 = TOMBSTONE_GRACE_MS / 24;
 
 /** After `lookUp` in an incomplete database: whether the key is absent, with no record of that. */
 export function mayHideValue(): bool {
-  if (present == 0) return true;
+  if (present == 0 || isWithheld(present)) return true;
   return isTombstone(present) && !isLease(present) && itemExpiryMs(present) < nowMs + SHORT_LIFE_MS;
 }
 

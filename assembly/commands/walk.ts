@@ -26,7 +26,7 @@ import {
   itemDatabase, itemExpiryMs, itemKeyAt, itemKeyLength, itemKind, itemVersion,
 } from "../memory/item";
 import {
-  TOMBSTONE_GRACE_MS, copyValue, isAlive, isExpired, isTombstone, isVisibleToPeers,
+  TOMBSTONE_GRACE_MS, copyValue, isAlive, isExpired, isTombstone, isVisibleToPeers, isWithheld,
   replicatedVersion, valueLength,
 } from "../memory/itemStatus";
 import { isStub, stubLength } from "../memory/stub";
@@ -121,6 +121,8 @@ export function isWalked(item: u32): bool {
   if (selection.isInUseOnly ? !isAlive(item) || !isInUse(item) : !isVisibleToPeers(item)) {
     return false;
   }
+  // Keys in use pass the eviction watermark of their receiver.
+  if (selection.isInUseOnly && isWithheld(item)) return false;
   if (writesPuts() && !hasValue(item)) return false;
   if (selection.maskBytes == 0) return true;
   const leaf = leafOf(item);

@@ -8,7 +8,7 @@ import { BUCKET_BYTES, tableAt, tableBuckets } from "../base/layout";
 import { firstDeadline } from "../memory/deadlines";
 import { pin, unpin } from "../memory/epoch";
 import { itemKeyAt, itemKeyLength } from "../memory/item";
-import { isAlive } from "../memory/itemStatus";
+import { isAlive, isWithheld } from "../memory/itemStatus";
 import { nowMs, readClearVersion, setClock } from "../memory/version";
 import { lowerFieldsDue, takeDueRange } from "../table/dueFields";
 import { bucketsPerRange } from "../table/events";
@@ -57,7 +57,8 @@ function visitChain(home: u32, range: u32): void {
   for (let bucket = home; bucket != 0; bucket = overflowOf(bucket)) {
     for (let at = bucket; at < bucket + BUCKET_LINK; at += ENTRY_BYTES) {
       const entry = loadEntry(at);
-      if (entry == 0 || isTentative(entry) || !isAlive(entryItem(entry))) continue;
+      if (entry == 0 || isTentative(entry)) continue;
+      if (!isAlive(entryItem(entry)) && !isWithheld(entryItem(entry))) continue;
       let dueMs = firstDeadline(entryItem(entry));
       if (dueMs <= nowMs) {
         append(entryItem(entry));

@@ -23,7 +23,7 @@ import {
   ITEM_HEADER_BYTES, ITEM_SHORT_KEY_MAX, ITEM_SPECIAL_FLAGS, STATE_LIVE, STATE_PENDING, itemFlags,
   itemKind, shortKeyLength, shortValueLength,
 } from "../memory/item";
-import { isCleared, isExpiredByClock } from "../memory/itemStatus";
+import { isCleared, isExpiredByClock, isHidden } from "../memory/itemStatus";
 import { sampleHit, sampleMiss, sampleWrite } from "../memory/keySample";
 import { hasMasterLease } from "../memory/masterLease";
 import { isLargeCollection } from "../memory/packed";
@@ -91,7 +91,7 @@ export function runFastGets(slot: u32, end: u32): u32 {
       if (!isCommitted(entry)) break;
       if (shapeMismatch(item, keyLength) != 0) break;
       if (difference(item + ITEM_HEADER_BYTES, keyAt, keyLength) != 0) break;
-      if (isCleared(item)) break;
+      if (isHidden(item)) break;
       if (isExpiredByClock(item)) break;
       if (itemKind(item) > KIND_MAX) break;
       onHit(load<u64>(slot, SLOT_HASH), item);

@@ -26,7 +26,8 @@ import {
 import { PACKED_HEADER_BYTES, digestOf, isCollection, statedCountAt } from "./packed";
 import { PAGE_LIST_HEADER, pagedLength, pagesFor, readPages } from "./pages";
 import { HEAD_COUNT, headDigest, headNodeBytes, isDraft, isTree } from "./treeNode";
-import { clearVersion, clearVersionOf, nowMs } from "./version";
+import { clearVersion, clearVersionOf, hiddenVersion, nowMs } from "./version";
+import { isWithheldIn, withheldVersion } from "./withholding";
 
 /** The tombstone grace period in milliseconds, longer than any wait for an absent peer. */
 export const TOMBSTONE_GRACE_MS: u64 = 24 * 3600 * 1000;
@@ -132,10 +133,26 @@ function isClearedInDatabase(item: u32): bool {
   return itemVersion(item) <= clearVersionOf(itemDatabase(item));
 }
 
-/** Whether the item is visible to reads: not expired, not cleared and not a tombstone. */
+/** See `withholding.ts`. */
+export function isWithheld(item: u32): bool {
+  return itemVersion(item) <= withheldVersion && isWithheldIn(itemDatabase(item))
+    && !isTombstone(item);
+}
+
+/** Whether the item is cleared, or withheld from the running request. */
+@inline
+export function isHidden(item: u32): bool {
+  return itemVersion(item) <= hiddenVersion && isHiddenInDatabase(item);
+}
+
+function isHiddenInDatabase(item: u32): bool {
+  return isCleared(item) || (!seesRetained && isWithheld(item));
+}
+
+/** Whether the item is visible to reads: not expired, not hidden and not a tombstone. */
 @inline
 export function isAlive(item: u32): bool {
-  return !isCleared(item) && !isTombstone(item) && !isExpired(item);
+  return !isHidden(item) && !isTombstone(item) && !isExpired(item);
 }
 
 /** Whether peers see the item, as a value or as a tombstone. */

@@ -23,11 +23,13 @@
  */
 import { CLEAR_ALL, CLEAR_TARGETS } from "../base/database";
 import {
-  FLOORS, H_CLEAR_VERSION, H_CLEAR_VERSIONS, H_OBSERVED_VERSION, L_CLEAR_SEEN, L_NOW,
-  L_VERSION_BEFORE_CLEAR, L_VERSION_MAX, VERSION_COUNTER_BITS, floorsAt, laneAt, laneBlock, lanes,
+  FLOORS, H_CLEAR_VERSION, H_CLEAR_VERSIONS, H_COUNTS_TOUCHES, H_OBSERVED_VERSION,
+  H_TAKEOVER_VERSION, L_CLEAR_SEEN, L_NOW, L_VERSION_BEFORE_CLEAR, L_VERSION_MAX,
+  VERSION_COUNTER_BITS, floorsAt, laneAt, laneBlock, lanes,
 } from "../base/layout";
 import { readExpiryHorizon } from "./expiryHorizon";
 import { ITEM_MERGED, itemFlags, itemVersion } from "./item";
+import { readWithholding, withheldVersion } from "./withholding";
 
 /** Records with a later version are rejected, which leaves fifty days of headroom. */
 export const VERSION_MAX: u64 = u64.MAX_VALUE - (1 << 54);
@@ -55,6 +57,8 @@ export let nowMs: u64 = 0;
 export let clockVersion: u64 = 0;
 /** The highest version of any clear. No item above it is cleared. */
 export let clearVersion: u64 = 0;
+/** No item above it is cleared or withheld, so that a read needs one comparison for both. */
+export let hiddenVersion: u64 = 0;
 /** The floor read by the last `readFloor` of a merged item. */
 let mergedFloor: u64 = 0;
 /** The least by which a write raises the version. */
@@ -80,6 +84,8 @@ export function setClock(now: u64): void {
   clockVersion = now << VERSION_COUNTER_BITS;
   atomic.store<u64>(laneAt, now, L_NOW);
   readExpiryHorizon();
+  readWithholding(now);
+  hiddenVersion = max<u64>(clearVersion, withheldVersion);
 }
 
 /** Refreshes `clearVersion`; call after pinning. */
@@ -92,6 +98,7 @@ export function readClearVersion(): void {
 /** Lets a clear tell the versions that this lane issued before it saw the clear from later ones. */
 function adoptClearVersion(version: u64): void {
   clearVersion = version;
+  hiddenVersion = max<u64>(version, withheldVersion);
   store<u64>(laneAt, load<u64>(laneAt, L_VERSION_MAX), L_VERSION_BEFORE_CLEAR);
   atomic.store<u64>(laneAt, version, L_CLEAR_SEEN);
 }
@@ -179,17 +186,23 @@ export function versionAfter(item: u32): u64 {
 
 /**
  * The version for changing only the expiry of `item`, which is alive. A node without replication
- * uses its clock, so that recovery counts a small item as recently written. So does a client's
- * touch in a durable database, whose writes all come from one master, and must win over an earlier
- * one's.
+ * uses its clock, so that recovery counts a small item as recently written.
+ *
+ * A client's touch in a durable database `mustWin` over the writes of earlier masters, so it uses
+ * the clock too. With remote clusters that would undo a delete which is still on its way. The host
+ * then sets H_TAKEOVER_VERSION, which no earlier master has reached, and the touch passes only that.
  */
 @inline
 export function versionOfTouch(item: u32, mustWin: bool): u64 {
-  return step == 1 || mustWin ? versionAfter(item) : recordIssued(touched(itemVersion(item)));
+  const least = mustWin ? atomic.load<u64>(H_TAKEOVER_VERSION) : 0;
+  if (step == 1 || (mustWin && least == 0)) return versionAfter(item);
+  return recordIssued(touched(max<u64>(itemVersion(item), least)));
 }
 
 /** The end of each room is left to touches that come faster than their places advance. */
 function touched(version: u64): u64 {
+  // The writes of an earlier release leave only REPLICATED_STEP of room.
+  if (atomic.load<u32>(H_COUNTS_TOUCHES) != 0) return version + 1;
   const writtenMs = version >> VERSION_COUNTER_BITS;
   const ageMs = nowMs > writtenMs ? nowMs - writtenMs : 0;
   const place = (version & COUNTER_MASK) < FIRST_ROOM

@@ -25,6 +25,8 @@ export const FEATURES = {
   forgetting: 3,
   /** A merged restore has the owners purge a forgotten delete from their logs. */
   purgedHistory: 3,
+  /** The version of a touch grows with the value's age, and needs more room below a write. */
+  orderedTouches: 3,
 } as const satisfies Record<string, number>;
 
 /**

@@ -16,6 +16,7 @@ import { coalesce } from '../base/coalesce.js';
 import { databaseOf, isInMask } from '../base/databases.js';
 import { invariant } from '../base/invariant.js';
 import { sleep, type Timer } from '../base/timers.js';
+import { firstVersionAt } from '../base/versionTime.js';
 import type { Config } from '../config/config.js';
 import type { DataLog } from '../persistence/dataLog.js';
 import { encryptedDevice, systemDevice } from '../persistence/disk/device.js';
@@ -29,6 +30,7 @@ import type { StoreLane } from '../store/lane.js';
 import type { Store } from '../store/store.js';
 import { INITIAL_VERSION } from '../topology/bootstrap.js';
 import type { Member, Topology } from '../topology/topology.js';
+import { hasFeature } from '../topology/versions.js';
 import { DurableReplication, type DurableReplicationDeps } from './durable/durableReplication.js';
 import { withRoutedMerges } from './durable/routedMerges.js';
 import { LinkMonitor, type LinkMonitorDeps } from './membership/linkMonitor.js';
@@ -182,6 +184,8 @@ export class Replicator {
       onPoll: (offsetsMs) => this.#clusterClock.observe(offsetsMs),
     });
     this.remotes = this.#createRemotes();
+    // A node without peers takes nothing over, and has no earlier master to win over.
+    if (this.remotes !== undefined) this.#noteTakeover(1);
     this.#fanOut = new FanOut({
       remotes: this.remotes,
       feeds: this.#feeds,
@@ -266,7 +270,24 @@ export class Replicator {
   #createRemotes(): RemoteClusters | undefined {
     const { view, pipeline, callLocalFrame, createRemotes } = this.#deps;
     const sendLocalBatch = localBatchSender(withRoutedMerges(view, pipeline, callLocalFrame));
-    return createRemotes?.({ ...this.#deps, sendLocalBatch, clocks: this.#clockMonitor });
+    const parts = { sendLocalBatch, clocks: this.#clockMonitor };
+    return createRemotes?.({
+      ...this.#deps,
+      ...parts,
+      onRemoteTopology: () => this.#gateTouches(),
+    });
+  }
+
+  /** A touch must stay below the next write of any node, also of one in a remote cluster. */
+  #gateTouches(): void {
+    const { store, view } = this.#deps;
+    const topologies = [view, ...(this.remotes?.clusters ?? [])].map(({ topology }) => topology);
+    store.setCountsTouches(topologies.some((it) => it && !hasFeature(it, 'orderedTouches')));
+  }
+
+  /** See `versionOfTouch` in the core. */
+  #noteTakeover(timeMs: number): void {
+    this.#deps.store.setTakeoverVersion(firstVersionAt(Math.floor(timeMs)));
   }
 
   /** Must precede the first topology with a durable database. */
@@ -290,6 +311,7 @@ export class Replicator {
       ...deps,
       ...(this.#services as ClusterServices),
       earlierTopology,
+      beforeServing: this.remotes && (() => this.#noteTakeover(deps.clock.nowMs())),
       pipeline: deps.pipeline(),
       client: this.repairs.client,
       clusterClear: this.clusterClear,
@@ -339,6 +361,7 @@ export class Replicator {
     for (const member of members.values()) if (!this.#peers.has(member.id)) this.#open(member);
     if (view.topology) this.#clusterClock.setDatabases(members.size > 0 ? view.durable : 0);
     this.#fanOut.invalidateRoutes();
+    this.#gateTouches();
     this.#discardDurableHints();
     this.#updateDurable();
     this.repairs.setPeers(new Set(members.keys()));

@@ -147,6 +147,8 @@ export const OP_RESYNC = 0x48;
 export const OP_CHECK_RESYNC = 0x49;
 /** A piece of a frame that exceeds a peer's limit (`fragments.ts`). */
 export const OP_FRAGMENT = 0x4a;
+/** Between clusters: has the receiver hide the items that lost writes may have replaced. */
+export const OP_WITHHOLD = 0x4b;
 
 /** Sends a message to the subscribers of a channel on all nodes. */
 export const OP_PUBLISH = 0x40;

@@ -14,6 +14,8 @@ export interface Principal {
 const ALL_COMMANDS = Object.values(PERMISSION).reduce((mask, bit) => mask | bit, 0);
 /** Tells the core that merged records came from a replica and must not be replicated again. */
 const FROM_REPLICA = 1 << 9;
+/** Tells the core that merged records may be older than what it has evicted. */
+const FROM_REMOTE = 1 << 10;
 
 /** A connection before its handshake. */
 export const UNAUTHENTICATED: Principal = { kind: 'client', permissions: 0 };
@@ -22,6 +24,9 @@ export const CLIENT: Principal = { kind: 'client', permissions: ALL_COMMANDS & ~
 /** A backup or a restore, which may read and write the versions and authors of items. */
 export const BACKUP: Principal = { kind: 'client', permissions: ALL_COMMANDS };
 export const PEER: Principal = { kind: 'peer', permissions: ALL_COMMANDS | FROM_REPLICA };
+/** The replication stream of a remote cluster's node, whose client name has the prefix. */
+export const REMOTE_STREAM: Principal = { ...PEER, permissions: PEER.permissions | FROM_REMOTE };
+export const REMOTE_STREAM_PREFIX = 'stream of ';
 /** This node acting as one of a key's replicas, in quorum reads, repair and cleanup. */
 export const LOCAL_REPLICA: Principal = { kind: 'node', permissions: PEER.permissions };
 /** This node storing siblings. Unlike those of a replica, its merges are replicated. */

@@ -8,6 +8,7 @@ import { TopologyService } from '../cluster/coordinator/topologyService.js';
 import { WriteAcks } from '../cluster/coordinator/writeAcks.js';
 import { ReplicaService, type ReplicaServiceDeps } from '../cluster/durable/replicaService.js';
 import { resyncService } from '../cluster/remote/resyncRequest.js';
+import { type WithholdDeps, withholdService } from '../cluster/remote/withholdRequest.js';
 import type { ReplicationProgress } from '../cluster/replication/replicationProgress.js';
 import type { ConnectStrong } from '../cluster/strong/keyspace.js';
 import { StrongStage, type StrongStageDeps } from '../cluster/strong/stage.js';
@@ -24,7 +25,10 @@ import { cacheRecordsOf, type FeedReader } from '../store/feedReader.js';
 import type { ClusterView } from '../topology/view.js';
 
 export interface StagesDeps extends PipelineDeps {
-  readonly store: PipelineDeps['store'] & CoordinatorDeps['store'] & DurabilityDeps['store'];
+  readonly store: PipelineDeps['store'] &
+    CoordinatorDeps['store'] &
+    DurabilityDeps['store'] &
+    WithholdDeps['store'];
   readonly view: ClusterView;
   /** The level of the requests that name none. Without it, `one`. */
   readonly defaultLevel?: (() => ConsistencyLevel) | undefined;
@@ -74,6 +78,7 @@ function addServices(pipeline: Pipeline, deps: StagesDeps): void {
     topology,
     cluster && tokenService,
     cluster && resyncService(cluster.progress),
+    cluster && withholdService(deps),
     cluster && new ReplicaService({ ...deps, ...cluster, pipeline }),
     ...((cluster && deps.peerServices) ?? []),
     deps.pubSub,

@@ -389,9 +389,23 @@ export class Arena {
     this.#core.functions.setMasterLease(untilMs, databases);
   }
 
+  /** See `Store.withhold`. */
+  withhold(writtenMs: number, databases: number, endMs: number): void {
+    this.#core.functions.withhold(writtenMs, databases, endMs);
+  }
+
+  get withheldUntilMs(): number {
+    return Number(Atomics.load(this.#longWord('H_WITHHELD_END'), 0));
+  }
+
+  /** See `Store.setTakeoverVersion`. */
+  setTakeoverVersion(version: bigint): void {
+    this.#raise(this.constant('H_TAKEOVER_VERSION') / 8, version);
+  }
+
   /** See `Store.expiryHorizon`. */
   get expiryHorizon(): ExpiryHorizon {
-    const word = Atomics.load(this.#horizonWord(), 0);
+    const word = Atomics.load(this.#longWord('H_EXPIRY_HORIZON'), 0);
     return {
       timeMs: Number(word >> BigInt(DATABASES)),
       databases: Number(BigInt.asUintN(DATABASES, word)),
@@ -400,11 +414,15 @@ export class Arena {
 
   set expiryHorizon({ timeMs, databases }: ExpiryHorizon) {
     const time = BigInt(databases === 0 ? 0 : timeMs);
-    Atomics.store(this.#horizonWord(), 0, (time << BigInt(DATABASES)) | BigInt(databases));
+    Atomics.store(
+      this.#longWord('H_EXPIRY_HORIZON'),
+      0,
+      (time << BigInt(DATABASES)) | BigInt(databases),
+    );
   }
 
-  #horizonWord(): BigUint64Array {
-    return new BigUint64Array(this.handle.memory.buffer, this.constant('H_EXPIRY_HORIZON'), 1);
+  #longWord(name: string): BigUint64Array {
+    return new BigUint64Array(this.handle.memory.buffer, this.constant(name), 1);
   }
 
   get readOnlyStatus(): number {

@@ -116,6 +116,7 @@ export interface CoreFunctions {
   setFeedConsumers(on: number): void;
   setReadOnlyDatabases(mask: number): void;
   setMasterLease(untilMs: number, databases: number): void;
+  withhold(writtenMs: number, databases: number, endMs: number): void;
   rejectWrites(status: number): void;
   expectLocations(isExpected: number): void;
   feedHeadAt(lane: number): number;

@@ -297,6 +297,29 @@ export class Store {
   }
 
   /**
+   * Until `endMs`, hides the items that were written up to `writtenMs` from clients
+   * (`assembly/memory/withholding.ts`). Durable databases are exempt. The times are Unix ms.
+   */
+  withhold(writtenMs: number, databases: number, endMs: number): void {
+    const cached = databases & ~this.durableDatabases;
+    for (const arena of this.arenas) arena.withhold(writtenMs, cached, endMs);
+  }
+
+  get withheldUntilMs(): number {
+    return this.#first.withheldUntilMs;
+  }
+
+  /** Lets touches in durable databases pass only this version, instead of following the clock. */
+  setTakeoverVersion(version: bigint): void {
+    for (const arena of this.arenas) arena.setTakeoverVersion(version);
+  }
+
+  /** While this is on, a touch adds 1 to the version, as in releases before cluster version 3. */
+  setCountsTouches(on: boolean): void {
+    for (const arena of this.arenas) Atomics.store(arena.headerWord('H_COUNTS_TOUCHES'), 0, +on);
+  }
+
+  /**
    * Items of the databases in the mask are not removed until this time has passed their expiry too
    * (`assembly/memory/expiryHorizon.ts`). The mask is empty at first.
    */

@@ -54,6 +54,8 @@ export interface DurableReplicationDeps
   readonly store: Pick<Store, 'openAllFeeds' | 'arenas'>;
   readonly clusterClear: Pick<ClusterClear, 'versions' | 'hasLocalClears'>;
   readonly rpc: Rpc;
+  /** Called at the end of a takeover, when no earlier master can write any more. */
+  readonly beforeServing?: (() => void) | undefined;
   readonly hasUnsavedTopology?: (() => boolean) | undefined;
   /** The lowest topology version in use by any thread of this node. */
   readonly topologyVersion: () => number;
@@ -476,7 +478,10 @@ export class DurableReplication {
       sets,
       followerOf: master.followerOf,
       shouldContinue: () => this.#term === term && !this.#isStopped,
-      onTakenOver: (takenOver) => master.add(takenOver),
+      onTakenOver: (takenOver) => {
+        this.#deps.beforeServing?.();
+        master.add(takenOver);
+      },
     });
     runTask(attempt(takeover.run()), () => {
       term.answered = takeover.answered;

@@ -1,27 +1,29 @@
 /**
  * When in doubt, forget. A resync brings a member the writes of a lost gap (`gaps.ts`), but not
  * those that this node has evicted since, tombstones included. The member would keep the values
- * that they have replaced. So this node walks the member's keys, and removes a copy there if
+ * that they have replaced. So it withholds its older items from clients (`withholdRequest.ts`),
+ * while this node walks its keys. A copy that is older than the last lost write is removed if
  *
- *   - this node lacks the key, and has evicted something in its slot that is from the gap or later,
- *   - the copy is older than the last lost write,
- *   - it was not written during the outage, when only the remote cluster may have taken it, and
- *   - its database is durable on neither side.
+ *   - this node has a later write of the key, from the gap or after it, or
+ *   - it lacks the key, and has evicted such a write in its slot.
  *
- * A cache that is not full removes nothing. The removals are ordinary requests of a peer.
+ * That includes what the member has written during the outage: nothing tells whether this cluster
+ * wrote the key too. A cache that is not full removes nothing, and durable databases are exempt.
  */
+import { clearVersionOf, databaseOf, higherVersion } from '../../base/databases.js';
 import { interrupt, type Task } from '../../base/task.js';
 import { firstVersionAt, versionTimeMs } from '../../base/versionTime.js';
 import { hasValue } from '../../pipeline/walk.js';
 import { viewOf } from '../../protocol/bytes.js';
 import { firstRequest } from '../../protocol/requestReader.js';
 import { FIRST_ERROR } from '../../protocol/status.js';
-import { ID_AT, REQUEST_HEADER_BYTES } from '../../protocol/wire.js';
+import { ID_AT } from '../../protocol/wire.js';
+import type { Store } from '../../store/store.js';
 import {
   execute,
   keyOf,
   OFFER,
-  offerFrame,
+  offersAtLeast,
   requestsOf,
   type SendBatch,
   versionOf,
@@ -29,16 +31,16 @@ import {
 import { purgeRequest, tombstoneRequest } from '../replication/replicaRequests.js';
 import type { Gap } from './gaps.js';
 
-export interface Doubt {
-  readonly gap: Readonly<Gap>;
-  /** The mask of the remote cluster's durable databases. */
-  readonly durable: number;
+export interface Doubt extends Readonly<Gap> {
+  /** The mask of the databases that are durable on neither side. */
+  readonly databases: number;
   /** Whether all remote owners of a key have lost writes. */
   readonly isShared: (key: Uint8Array) => boolean;
 }
 
 export interface ForgettingDeps {
   readonly clock: { nowMs(): number };
+  readonly store: Pick<Store, 'clearVersions'>;
   readonly local: SendBatch;
   readonly remote: SendBatch;
 }
@@ -46,24 +48,26 @@ export interface ForgettingDeps {
 /** Covers the time from a write to its queue, and the resolution of the lag. */
 const MARGIN_MS = 2_000;
 
-function isInDoubt({ cutMs, upMs, lostUntilMs }: Gap, offer: Uint8Array): boolean {
-  const timeMs = versionTimeMs(versionOf(offer));
-  const isOfOutage = timeMs > cutMs && timeMs <= upMs;
-  return timeMs <= lostUntilMs && !isOfOutage && hasValue(firstRequest(offer));
+/** No write of the gap has a lower version. */
+export function firstVersionOf({ sinceMs }: Pick<Gap, 'sinceMs'>): bigint {
+  return firstVersionAt(Math.max(0, Math.floor(sinceMs) - MARGIN_MS));
 }
 
 /** Checks a page of a member's offers, and returns the number of copies that it has removed. */
 export function* forgetPage(deps: ForgettingDeps, doubt: Doubt, page: Uint8Array): Task<number> {
-  const { gap, isShared } = doubt;
-  const doubtful = requestsOf(page).filter((offer) => isInDoubt(gap, offer));
-  // With this version, an offer counts as evicted only if a write of the gap may have been.
-  const lowest = firstVersionAt(Math.max(0, Math.floor(gap.sinceMs) - MARGIN_MS));
-  const offers = offerFrame(doubtful);
-  for (const offer of requestsOf(offers))
-    if (versionOf(offer) < lowest) viewOf(offer).setBigUint64(REQUEST_HEADER_BYTES, lowest, true);
+  const { lostUntilMs, isShared } = doubt;
+  const { clearVersions } = deps.store;
+  const first = firstVersionOf(doubt);
+  const doubtful = requestsOf(page).filter(
+    (offer) => versionTimeMs(versionOf(offer)) <= lostUntilMs && hasValue(firstRequest(offer)),
+  );
+  // A clear is local to its cluster, so it must not count as a later write.
+  const offers = offersAtLeast(doubtful, (offer) =>
+    higherVersion(first, clearVersionOf(clearVersions, databaseOf(keyOf(offer))) + 1n),
+  );
   const verdicts = yield* executeAll(deps.local, offers);
   const removals = doubtful
-    .filter((_, n) => verdicts[n] === OFFER.evicted)
+    .filter((_, n) => verdicts[n] === OFFER.evicted || verdicts[n] === OFFER.newer)
     .map((offer, id) => {
       const key = keyOf(offer);
       const version = versionOf(offer);

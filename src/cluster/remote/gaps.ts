@@ -4,10 +4,6 @@
  * *lost* if some of its writes will never be sent, and only then may the member have to forget keys
  * (`forgetting.ts`).
  *
- *   ───────┬──────────┬───────────────┬───────────────┬──────▶ time
- *       sinceMs     cutMs            upMs         lostUntilMs
- *                     └ the member's writes of this time may be on no other cluster
- *
  * The gaps are saved in `cluster.gaps.NAME`. A crash loses the queues, and so every open gap.
  */
 import { messageOf } from '../../base/errors.js';
@@ -20,11 +16,12 @@ import type { RemoteContactsDeps } from './remoteContacts.js';
 export interface Gap {
   /** The member has all earlier writes. */
   sinceMs: number;
-  /** From the start of the first outage to the end of the last. Both are 0 if there was none. */
-  cutMs: number;
-  upMs: number;
   /** No later write is lost; 0 if none is. */
   lostUntilMs: number;
+  /** Changes with each event that may leave the member with other outdated keys; not saved. */
+  revision: number;
+  /** The revision at which the last complete walk of `forgetting.ts` began. */
+  forgotten?: number;
 }
 
 export interface GapsDeps extends Omit<RemoteContactsDeps, 'fetchPeerContacts'> {
@@ -33,7 +30,7 @@ export interface GapsDeps extends Omit<RemoteContactsDeps, 'fetchPeerContacts'> 
 
 /** In place of a member's id: the members that this node does not know yet. */
 export const UNKNOWN_MEMBERS = '';
-const STILL_DOWN = Number.MAX_SAFE_INTEGER;
+/** An entry has an id and four times, of which the middle two are unused. */
 const LINE = /^(running|stopped)( \S*(,\d{1,16}){4})*$/;
 
 export class Gaps {
@@ -42,6 +39,7 @@ export class Gaps {
   readonly #deps: GapsDeps;
   readonly #fileName: string;
   readonly #gaps = new Map<string, Gap>();
+  #revision = 0;
   #isSaved = false;
 
   /**
@@ -56,15 +54,14 @@ export class Gaps {
     const [state, ...entries] = line !== undefined && LINE.test(line) ? line.split(' ') : [];
     this.hasCrashed = line !== undefined && state !== 'stopped';
     for (const [id = '', ...times] of entries.map((entry) => entry.split(','))) {
-      const [sinceMs = 0, cutMs = 0, upMs = 0, lostUntilMs = 0] = times.map(Number);
-      this.#gaps.set(id, { sinceMs, cutMs, upMs, lostUntilMs });
+      const [sinceMs = 0, , , lostUntilMs = 0] = times.map(Number);
+      this.#gaps.set(id, { sinceMs, lostUntilMs, revision: 0 });
       if (this.hasCrashed) this.lose(id);
     }
     // After a crash, the newest version in the log tells when this node last heard of a write.
     const crashMs = Math.min(versionTimeMs(store.highestVersion), clock.nowMs());
     const cutMs = state === 'running' ? Math.max(contactMs, crashMs) : contactMs;
     this.open(UNKNOWN_MEMBERS, this.hasCrashed ? cutMs : clock.nowMs());
-    for (const id of this.#gaps.keys()) this.#cut(id, cutMs);
   }
 
   get(id: string): Readonly<Gap> | undefined {
@@ -77,35 +74,29 @@ export class Gaps {
 
   /** Records that the member lacks the writes from `sinceMs` on. */
   open(id: string, sinceMs: number): Gap {
-    const gap = this.#gaps.get(id) ?? { sinceMs, cutMs: 0, upMs: 0, lostUntilMs: 0 };
+    const gap = this.#gaps.get(id) ?? { sinceMs, lostUntilMs: 0, revision: 0 };
     if (!this.#gaps.has(id)) this.#isSaved = false;
     gap.sinceMs = Math.min(gap.sinceMs, sinceMs);
     this.#gaps.set(id, gap);
     return gap;
   }
 
-  /** Records that nothing has been heard from the member since `cutMs`. */
-  onDown(id: string, cutMs: number): void {
-    this.open(id, cutMs);
-    this.#cut(id, cutMs);
-  }
-
-  #cut(id: string, cutMs: number): void {
-    const gap = this.#gaps.get(id) as Gap;
-    if (gap.upMs === 0) gap.cutMs = cutMs;
-    gap.upMs = STILL_DOWN;
-    this.#isSaved = false;
-  }
-
-  onUp(id: string): void {
-    const gap = this.#gaps.get(id);
-    if (gap?.upMs === STILL_DOWN) gap.upMs = this.#deps.clock.nowMs();
-  }
-
   /** Records that some of the writes so far will never be sent to the member. */
   lose(id: string): void {
     const nowMs = this.#deps.clock.nowMs();
     this.open(id, nowMs).lostUntilMs = nowMs;
+    this.revise(id);
+  }
+
+  /** Makes the walks over the member's keys so far count for nothing. */
+  revise(id: string): void {
+    const gap = this.#gaps.get(id);
+    if (gap !== undefined) gap.revision = ++this.#revision;
+  }
+
+  setForgotten(id: string, revision: number): void {
+    const gap = this.#gaps.get(id);
+    if (gap !== undefined) gap.forgotten = revision;
   }
 
   close(id: string): void {
@@ -113,18 +104,18 @@ export class Gaps {
   }
 
   /**
-   * Follows a new topology. A member that is new to this node takes over the gaps of those that are
-   * gone, whose keys it may have, and that of the unknown members.
+   * Follows a new topology. A member that is new to this node may have its keys from any other, so
+   * it takes over their gaps. Keys may also have moved behind a walk that has ended.
    */
   setMembers(ids: readonly string[], newIds: readonly string[]): void {
-    const heirs = newIds.filter((id) => !this.#gaps.has(id));
+    const strangers = newIds.filter((id) => !this.#gaps.has(id));
     for (const [id, former] of [...this.#gaps]) {
+      this.revise(id);
       const isUnknown = id === UNKNOWN_MEMBERS;
-      if (ids.includes(id) || (isUnknown && ids.length === 0)) continue;
-      this.close(id);
-      const lostHeirs = isUnknown && former.lostUntilMs > 0 ? newIds : heirs;
-      for (const heir of ids.length === 0 ? [UNKNOWN_MEMBERS] : lostHeirs) {
-        this.onDown(heir, former.cutMs);
+      if (isUnknown && ids.length === 0) continue;
+      if (!ids.includes(id)) this.close(id);
+      const heirs = isUnknown && former.lostUntilMs > 0 ? newIds : strangers;
+      for (const heir of ids.length === 0 ? [UNKNOWN_MEMBERS] : heirs) {
         this.open(heir, former.sinceMs);
         if (former.lostUntilMs > 0) this.lose(heir);
       }
@@ -145,8 +136,8 @@ export class Gaps {
     const { name: remote, location, log } = this.#deps;
     this.#isSaved = true;
     if (location === undefined) return;
-    const entries = [...this.#gaps].map(([id, { sinceMs, cutMs, upMs, lostUntilMs }]) =>
-      [id, ...[sinceMs, cutMs, upMs, lostUntilMs].map(Math.floor)].join(),
+    const entries = [...this.#gaps].map(([id, { sinceMs, lostUntilMs }]) =>
+      [id, Math.floor(sinceMs), 0, 0, Math.floor(lostUntilMs)].join(),
     );
     try {
       writeLine(location.device, location.folder, this.#fileName, [state, ...entries].join(' '));

@@ -5,12 +5,14 @@
  *   fan-out ─▶ one `RemoteMember` per owner of the key ─▶ MERGE, which the owner does not pass on
  *   `Resync` ◀─ the keys that this node holds, from each remote member
  */
+import { ALL_DATABASES } from '../../base/databases.js';
 import { parseHostPort } from '../../base/hosts.js';
 import { routingSlotOf, SLOTS } from '../../base/slot.js';
 import { sumOf } from '../../base/sum.js';
 import type { RemoteState } from '../../protocol/remoteStates.js';
 import { STATUS } from '../../protocol/status.js';
 import type { FeedReader } from '../../store/feedReader.js';
+import type { Store } from '../../store/store.js';
 import { type Member, membersOf, type Topology } from '../../topology/topology.js';
 import { ClusterView } from '../../topology/view.js';
 import { ReadNotifier } from '../repair/readNotifier.js';
@@ -19,7 +21,7 @@ import { dividedOutboxLimits } from '../replication/peerState.js';
 import type { ReplicationProgress } from '../replication/replicationProgress.js';
 import { Forwarder } from '../transport/forwarder.js';
 import { Backlog, type BacklogDeps } from './backlog.js';
-import type { Doubt } from './forgetting.js';
+import { type Doubt, firstVersionOf } from './forgetting.js';
 import { Gaps, type GapsDeps, UNKNOWN_MEMBERS } from './gaps.js';
 import { type Contact, RemoteContacts, type RemoteContactsDeps } from './remoteContacts.js';
 import { RemoteMember, type RemoteMemberDeps } from './remoteMember.js';
@@ -29,14 +31,15 @@ import { TopologyWatch, type TopologyWatchDeps } from './topologyWatch.js';
 
 export interface RemoteClusterDeps
   extends Omit<TopologyWatchDeps, 'onTopology'>,
-    Omit<ResyncDeps, 'forwarder' | 'lastContact' | 'connected' | 'doubtAbout'>,
+    Omit<ResyncDeps, 'forwarder' | 'lastContact' | 'connected' | 'doubtAbout' | 'onForgotten'>,
     BacklogDeps,
     RemoteContactsDeps,
     Pick<RemoteMemberDeps, 'clocks'> {
   /** The name of the local cluster. */
   readonly localName: string;
   readonly progress: Pick<ReplicationProgress, 'maxVersionLeadMs' | 'requestTick' | 'replicaState'>;
-  readonly store: ResyncDeps['store'] & GapsDeps['store'];
+  readonly store: ResyncDeps['store'] & GapsDeps['store'] & Pick<Store, 'highestEvictedVersion'>;
+  readonly onRemoteTopology?: () => void;
   /** The memory for queued writes, over all members. */
   readonly queueBytes: number;
 }
@@ -80,8 +83,6 @@ export class RemoteCluster {
   readonly #routes = new Array<readonly RemoteMember[] | undefined>(SLOTS);
   readonly #gaps: Gaps;
   readonly #backlog: Backlog;
-  /** The members with a lost gap that have resynced, and whose last check is scheduled. */
-  readonly #refilled = new Set<string>();
   readonly #lastContact: RemoteContacts;
   readonly #resync: Resync;
   readonly #topologyWatch: TopologyWatch;
@@ -130,6 +131,7 @@ export class RemoteCluster {
       forwarder,
       lastContact: this.#lastContact,
       doubtAbout: (id) => this.#doubtAbout(id),
+      onForgotten: (id, revision) => this.#gaps.setForgotten(id, revision),
       connected: (id) => {
         const remoteMember = this.#members.get(id);
         return remoteMember?.isConnected ? remoteMember.member : undefined;
@@ -172,12 +174,16 @@ export class RemoteCluster {
   }
 
   #doubtAbout(id: string): Doubt | undefined {
+    const { store, view } = this.#deps;
     const gap = this.#gaps.get(id);
-    if (gap === undefined || !this.#gaps.isLost(id) || !this.#deps.store.hasEvicted)
+    if (gap === undefined || gap.lostUntilMs === 0 || gap.forgotten === gap.revision)
       return undefined;
+    // Without such an eviction, a resync tells the member of each lost write.
+    if (store.highestEvictedVersion < firstVersionOf(gap)) return undefined;
     const isShared = (key: Uint8Array): boolean =>
       this.#ownerIdsOf(key).every((owner) => this.#gaps.isLost(owner));
-    return { gap, durable: this.#remoteView.durable, isShared };
+    const databases = ALL_DATABASES & ~(this.#remoteView.durable | view.durable);
+    return { ...gap, databases, isShared };
   }
 
   #ownerIdsOf(key: Uint8Array): string[] {
@@ -187,19 +193,19 @@ export class RemoteCluster {
   }
 
   /**
-   * A gap closes once both sides have resynced. A lost one is first checked once more, because
-   * this node may have evicted a write before the member could fetch it.
+   * A gap closes once both sides have resynced, and no keys are moving between remote members. This
+   * node may have evicted a write before the member could fetch it, so it looks for doubt again.
    */
   #closeGapIfDone(id: string, member: RemoteMember): void {
-    if (this.#gaps.get(id) === undefined) return;
-    if (!member.isCaughtUp) this.#refilled.delete(id);
-    else if (this.#gaps.isLost(id) && !this.#refilled.has(id)) {
-      this.#refilled.add(id);
-      if (this.#deps.store.hasEvicted) this.#resync.schedule(id);
-    } else if (!this.#resync.isBehind(id)) {
-      this.#refilled.delete(id);
-      this.#gaps.close(id);
-    }
+    if (this.#gaps.get(id) === undefined || !member.isCaughtUp || this.#resync.isBehind(id)) return;
+    if (this.topology?.previous !== undefined) return;
+    if (this.#doubtAbout(id) === undefined) this.#gaps.close(id);
+    else this.#resync.startForgetting(id);
+  }
+
+  /** Undefined until a remote node has reported it. */
+  get topology(): Topology | undefined {
+    return this.#remoteView.topology;
   }
 
   /** With primaries, a cluster accepts replicated writes only from its own in-sync members. */
@@ -210,6 +216,7 @@ export class RemoteCluster {
   #onRemoteTopology(topology: Topology): void {
     const { name: remote, log } = this.#deps;
     this.#remoteView.setTopology(topology);
+    this.#deps.onRemoteTopology?.();
     if (this.#isIncompatible)
       log.error({ remote }, 'not replicating to a remote cluster: both must be multi-master');
     this.#syncMembers();
@@ -273,6 +280,8 @@ export class RemoteCluster {
         progress.requestTick();
       },
       onBacklogEnd: (id) => this.#onBacklogEnd(id),
+      doubtAbout: (id) => this.#doubtAbout(id),
+      onDoubt: (id) => this.#resync.startForgetting(id),
       isDurable: (key) => this.#remoteView.isDurable(key),
       onRejected: (status) => this.#onRejected(member.id, status),
     };

@@ -7,6 +7,7 @@ import { parseRemoteKeys } from '../../config/remoteSettings.js';
 import { systemDevice } from '../../persistence/disk/device.js';
 import { writeBehindDevice } from '../../persistence/disk/writeBehind.js';
 import { watchFiles } from '../../security/fileWatch.js';
+import { REMOTE_STREAM_PREFIX } from '../../security/principal.js';
 import type { FeedReader } from '../../store/feedReader.js';
 import type { NodeContext } from '../replication/nodeContext.js';
 import { LinkKeyring } from '../transport/linkKeyring.js';
@@ -16,7 +17,10 @@ import { RemoteCluster, type RemoteClusterDeps, type RemoteReport } from './remo
 /** The dependencies that the replicator provides. */
 export interface ReplicationParts
   extends NodeContext,
-    Pick<RemoteClusterDeps, 'store' | 'clocks' | 'credentials' | 'sendLocalBatch' | 'hints'> {
+    Pick<
+      RemoteClusterDeps,
+      'store' | 'clocks' | 'credentials' | 'sendLocalBatch' | 'hints' | 'onRemoteTopology'
+    > {
   readonly makeLink?: LinkFactory;
 }
 
@@ -45,7 +49,7 @@ export class RemoteClusters {
       makeLink: deps.makeLink ?? createWebSocketLink,
       maxValueBytes,
       localName: cluster.cluster,
-      linkName: `peer of ${cluster.cluster}`,
+      linkName: REMOTE_STREAM_PREFIX + cluster.cluster,
       location:
         dataDir === undefined
           ? undefined

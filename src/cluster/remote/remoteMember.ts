@@ -12,15 +12,17 @@ import { endpointOf } from '../../base/hosts.js';
 import type { Logger } from '../../base/logger.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUS } from '../../protocol/status.js';
-import { OP_CHECK_RESYNC, OP_RESYNC, OP_WATCH_TOPOLOGY } from '../../protocol/wire.js';
+import { OP_CHECK_RESYNC, OP_RESYNC, OP_WATCH_TOPOLOGY, OP_WITHHOLD } from '../../protocol/wire.js';
 import type { Member } from '../../topology/topology.js';
 import { MemberStream, type MemberStreamDeps } from '../replication/memberStream.js';
 import type { OutboxLimits } from '../replication/outbox.js';
 import type { FeedRecord } from '../replication/replicatedWrite.js';
 import type { LinkFactory } from '../transport/peerLink.js';
+import type { Doubt } from './forgetting.js';
 import type { Gaps } from './gaps.js';
 import { resyncBitOf } from './resyncRequest.js';
 import type { TopologyWatch } from './topologyWatch.js';
+import { WITHHOLD_INTERVAL_MS, withholdRequest } from './withholdRequest.js';
 
 export interface RemoteMemberDeps extends MemberStreamDeps {
   /** The name of the remote cluster. */
@@ -36,6 +38,10 @@ export interface RemoteMemberDeps extends MemberStreamDeps {
   readonly onConnectionChange: (id: string, isUp: boolean) => void;
   /** Called when a backlog has been delivered, and when it is lost. */
   readonly onBacklogEnd: (id: string) => void;
+  /** Undefined unless the member has yet to forget keys. */
+  readonly doubtAbout: (id: string) => Doubt | undefined;
+  /** Called with each request to withhold them. */
+  readonly onDoubt: (id: string) => void;
   readonly onRejected: (status: number) => void;
   /** Whether the remote cluster keeps the key in a durable database. */
   readonly isDurable: (key: Uint8Array) => boolean;
@@ -69,6 +75,8 @@ export class RemoteMember extends MemberStream {
   /** When the member was last seen to have a backlog, until that is delivered; monotonic. */
   #backlogMs: number | undefined;
   #lastHintedMs: number;
+  #nextWithholdMs = 0;
+  #run: string | undefined;
   #isOutageLogged = false;
 
   /** `behindSinceMs` is the monotonic time of the oldest write that was queued for no member. */
@@ -89,18 +97,22 @@ export class RemoteMember extends MemberStream {
     this.resyncBit = resyncBitOf(deps.name, member.id);
     this.#behindSinceMs = behindSinceMs;
     this.#lastHintedMs = deps.clock.monotonicMs();
-    deps.gaps.onDown(member.id, deps.clock.nowMs());
+    deps.gaps.open(member.id, deps.clock.nowMs());
     if (deps.gaps.isLost(member.id)) this.loseBacklog();
     this.start();
   }
 
-  protected onUp(send: (frame: Uint8Array) => void, _run: unknown, maxFrameBytes?: number): void {
+  protected onUp(send: (frame: Uint8Array) => void, run?: string, maxFrameBytes?: number): void {
     const { name: remote, log, topologyWatch, onConnectionChange } = this.#deps;
     const { id } = this.member;
     log.info({ remote, peer: id }, 'connected to a node of a remote cluster');
     this.#send = send;
     this.#isOutageLogged = false;
-    this.#deps.gaps.onUp(id);
+    // A restart may have undone the member's removals.
+    if (run !== this.#run) this.#deps.gaps.revise(id);
+    this.#run = run;
+    this.#nextWithholdMs = 0;
+    this.#withholdIfDue(this.#deps.clock.monotonicMs());
     topologyWatch.onUp(this, send);
     // The member may have restarted, and lost the hints that it had applied.
     this.hintDispatcher.abandonBatch();
@@ -122,7 +134,7 @@ export class RemoteMember extends MemberStream {
 
   #recordCut(): void {
     const { gaps, clock } = this.#deps;
-    gaps.onDown(this.member.id, clock.nowMs() - this.silentMs);
+    gaps.open(this.member.id, clock.nowMs() - this.silentMs);
     this.#openGap();
   }
 
@@ -146,6 +158,7 @@ export class RemoteMember extends MemberStream {
       const { opcode, status } = responses;
       if (opcode === OP_WATCH_TOPOLOGY) this.#deps.topologyWatch.onResponse(this, responses);
       else if (opcode === OP_RESYNC) this.#settleResync(status === STATUS.OK);
+      else if (opcode === OP_WITHHOLD) continue;
       else if (opcode !== OP_CHECK_RESYNC) this.sender.receive(responses, nowMs);
       else if (status === STATUS.OK) this.#nextCheckMs = undefined;
     }
@@ -267,6 +280,7 @@ export class RemoteMember extends MemberStream {
     sender.flush();
     sender.tick(nowMs);
     this.#recordLosses();
+    this.#withholdIfDue(nowMs);
     this.hintDispatcher.tick(nowMs);
     this.#requestResyncIfDue();
     if (this.isConnected) this.#lastHintedMs = nowMs;
@@ -278,6 +292,17 @@ export class RemoteMember extends MemberStream {
     this.#checkCaughtUp(nowMs);
     this.#checkBacklog(nowMs);
     this.dropLinkIfUnresponsive(nowMs);
+  }
+
+  #withholdIfDue(nowMs: number): void {
+    const { gaps, doubtAbout, onDoubt } = this.#deps;
+    const { id } = this.member;
+    if (this.#send === undefined || !gaps.isLost(id) || nowMs < this.#nextWithholdMs) return;
+    this.#nextWithholdMs = nowMs + WITHHOLD_INTERVAL_MS;
+    const doubt = doubtAbout(id);
+    if (doubt === undefined) return;
+    this.#send(withholdRequest(doubt));
+    onDoubt(id);
   }
 
   #checkBacklog(nowMs: number): void {

@@ -7,7 +7,8 @@
  * member has restarted. A trigger during a pass may concern keys behind the cursor, so another pass
  * follows.
  *
- * If the member has lost writes of this node, the pass begins with `forgetting.ts`.
+ * If the member has lost writes of this node, `forgetting.ts` comes before the pass. The member
+ * misses keys until that has ended, so it does not wait for the passes of other members.
  *
  * It copies no key that this node has evicted or cleared, and nothing while the clusters are
  * separated (`remoteContacts.ts`).
@@ -18,10 +19,11 @@ import type { TokenBucket } from '../../base/tokenBucket.js';
 import { versionTimeMs } from '../../base/versionTime.js';
 import type { SendRequest } from '../../pipeline/scan.js';
 import { OFFERS, readWalkPage, type Selection, selectsNothing } from '../../pipeline/walk.js';
+import { STATUS } from '../../protocol/status.js';
 import { LEVEL_QUORUM } from '../../protocol/wire.js';
 import type { Store } from '../../store/store.js';
 import type { Member, Topology } from '../../topology/topology.js';
-import type { SendBatch } from '../repair/batches.js';
+import type { SendBatch, StoreLink } from '../repair/batches.js';
 import { isAmong, selectByOwners } from '../repair/keySelection.js';
 import { type TransferDeps, transfer } from '../repair/transfer.js';
 import type { NodeContext } from '../replication/nodeContext.js';
@@ -30,6 +32,7 @@ import type { ReplicationProgress } from '../replication/replicationProgress.js'
 import type { Forwarder } from '../transport/forwarder.js';
 import { type Doubt, forgetPage } from './forgetting.js';
 import type { RemoteContacts } from './remoteContacts.js';
+import { withholdRequest } from './withholdRequest.js';
 
 export interface ResyncDeps extends Omit<NodeContext, 'progress'> {
   /** The name of the remote cluster. */
@@ -46,6 +49,7 @@ export interface ResyncDeps extends Omit<NodeContext, 'progress'> {
   readonly connected: (id: string) => Member | undefined;
   /** Undefined unless the member may lack writes that this node has evicted. */
   readonly doubtAbout: (id: string) => Doubt | undefined;
+  readonly onForgotten: (id: string, revision: number) => void;
 }
 
 /** All times are monotonic, except `deferredUntilMs`. */
@@ -54,8 +58,6 @@ interface Pass {
   readonly run: string | undefined;
   readonly startedMs: number;
   cursor: bigint;
-  /** That of the walk for `forgetPage`; undefined once it is complete. */
-  forgetCursor: bigint | undefined;
   /** The first trigger since the start. */
   triggeredMs?: number;
   /** Unix time, as in `Applied`. */
@@ -75,13 +77,9 @@ interface Source {
   syncedMs?: number;
   run?: string;
   pass?: Pass | undefined;
+  /** Where the walk for `forgetPage` was interrupted. */
+  walk?: { readonly revision: number; readonly cursor: bigint };
   isFailureLogged?: boolean;
-}
-
-interface ForgetOptions extends Pick<TransferDeps, 'source'> {
-  /** The keys of this node, except those of its durable databases. */
-  readonly held: Selection;
-  readonly shouldContinue: () => boolean;
 }
 
 /** Counts from the end of a pass, which may take longer than this. */
@@ -108,6 +106,8 @@ export class Resync {
   readonly #deps: ResyncDeps;
   #sources = new Map<string, Source>();
   #isRunning = false;
+  /** The members whose keys are being walked for `forgetPage`. */
+  readonly #forgetting = new Set<string>();
   #isStopped = false;
 
   constructor(deps: ResyncDeps) {
@@ -187,20 +187,34 @@ export class Resync {
     if (source.pass !== undefined) source.pass.triggeredMs ??= nowMs;
   }
 
+  /** Starts the walk that removes a member's doubtful keys, unless it is running. */
+  startForgetting(id: string): void {
+    const { connected, doubtAbout, onForgotten } = this.#deps;
+    const member = connected(id);
+    const doubt = member && !this.#forgetting.has(id) && doubtAbout(id);
+    if (!doubt) return;
+    this.#forgetting.add(id);
+    this.schedule(id);
+    runTask(attempt(this.#forget(member, doubt)), (isComplete) => {
+      this.#forgetting.delete(id);
+      if (isComplete) onForgotten(id, doubt.revision);
+    });
+  }
+
   scheduleAll(): void {
     for (const id of this.#sources.keys()) this.schedule(id);
   }
 
   /** Runs the pass that has been due longest, unless one is running. `nowMs` is monotonic. */
   tick(nowMs: number, topology: Topology): void {
-    if (this.#isRunning) return;
+    if (this.#isRunning || this.#forgetting.size > 0) return;
     const [id, source] = this.#connectedSources.sort(([, a], [, b]) => a.dueMs - b.dueMs)[0] ?? [];
     const member = id === undefined ? undefined : this.#deps.connected(id);
     if (member === undefined || source === undefined || nowMs < source.dueMs) return;
     this.#isRunning = true;
     void this.#resyncFrom(member, source, topology).then((failure) => {
       this.#isRunning = false;
-      this.#deps.forwarder.setPeers([]);
+      if (this.#forgetting.size === 0) this.#deps.forwarder.setPeers([]);
       if (failure !== undefined && !this.#isStopped) this.#onFailure(member.id, source, failure);
     });
   }
@@ -229,6 +243,7 @@ export class Resync {
     for (const clearVersion of [remoteClearVersion, store.clearVersions[CLEAR_ALL] ?? 0n])
       lastContact.advance({ clusterId, timeMs: versionTimeMs(clearVersion) });
     if (lastContact.isSeparated(clusterId)) return 'the clusters are separated';
+    if (await this.#isWithholding(member)) return 'the remote node withholds outdated keys';
     const pass = this.#passOf(source);
     if (!(await this.#stream(member, source, pass))) return 'a request or the connection failed';
     this.#onComplete(member.id, source, pass);
@@ -238,11 +253,9 @@ export class Resync {
   /** Returns the pass to resume, or a new one. The probe has brought `source.run` up to date. */
   #passOf(source: Source): Pass {
     const { pass, run } = source;
-    const hasCursor = (pass?.forgetCursor ?? pass?.cursor ?? 0n) !== 0n;
-    if (pass !== undefined && pass.run === run && hasCursor) return pass;
+    if (pass !== undefined && pass.run === run && pass.cursor !== 0n) return pass;
     const deferredUntilMs = Number.POSITIVE_INFINITY;
-    const cursors = { cursor: 0n, forgetCursor: 0n };
-    source.pass = { run, startedMs: this.#nowMs, ...cursors, deferredUntilMs, unreadableKeys: 0 };
+    source.pass = { run, startedMs: this.#nowMs, cursor: 0n, deferredUntilMs, unreadableKeys: 0 };
     return source.pass;
   }
 
@@ -290,6 +303,29 @@ export class Resync {
     );
   }
 
+  /** A release that does not know the request withholds nothing. */
+  #isWithholding(member: Member): Promise<boolean> {
+    return new Promise((resolve) =>
+      this.#senderTo(member)(withholdRequest(), (response) =>
+        resolve(response === undefined || response.status === STATUS.BUSY),
+      ),
+    );
+  }
+
+  #storeOf(member: Member): StoreLink {
+    const { forwarder } = this.#deps;
+    return {
+      send: this.#senderTo(member, FETCH_TIMEOUT_MS),
+      sendBatch: (batch) =>
+        forwarder.requestBatch(member, { ...batch, deadlineMs: this.#nowMs + FETCH_TIMEOUT_MS }),
+    };
+  }
+
+  #heldKeys(): Selection {
+    const { view } = this.#deps;
+    return selectByOwners(view, ([holders]) => isAmong(holders, view.self));
+  }
+
   #senderTo(member: Member, timeoutMs = REQUEST_TIMEOUT_MS): SendRequest {
     const { forwarder } = this.#deps;
     return (request, callback) =>
@@ -299,28 +335,21 @@ export class Resync {
   /** Continues a pass, and resolves to whether it is complete. */
   async #stream(member: Member, source: Source, pass: Pass): Promise<boolean> {
     const { name: remote, log, clock, view, progress } = this.#deps;
-    const { forwarder, bandwidth, connected } = this.#deps;
+    const { bandwidth, connected } = this.#deps;
     const itemsBefore = this.stats.items;
     const deps: TransferDeps = {
       ...this.#deps,
       maxSkewMs: progress.maxVersionLeadMs(clock.nowMs()),
       isDurable: (key) => view.isDurable(key),
       onUnreadable: () => pass.unreadableKeys++,
-      source: {
-        send: this.#senderTo(member, FETCH_TIMEOUT_MS),
-        sendBatch: (batch) =>
-          forwarder.requestBatch(member, { ...batch, deadlineMs: this.#nowMs + FETCH_TIMEOUT_MS }),
-      },
+      source: this.#storeOf(member),
       target: { sendBatch: this.#deps.sendLocalBatch },
     };
-    const held = selectByOwners(view, ([holders]) => isAmong(holders, view.self));
     // The link may reconnect between two requests, to a member that has restarted.
     const shouldContinue = (): boolean =>
       !this.#isStopped && connected(member.id) !== undefined && source.run === pass.run;
-    const forgetting = this.#forget(member.id, pass, { ...deps, held, shouldContinue });
-    if (!(await new Promise<boolean>((done) => runTask(attempt(forgetting), done)))) return false;
     const task = transfer(deps, {
-      selection: { ...held, databases: ALL_DATABASES },
+      selection: { ...this.#heldKeys(), databases: ALL_DATABASES },
       cursor: pass.cursor,
       shouldContinue,
       onStep: (step) => {
@@ -338,22 +367,24 @@ export class Resync {
     return complete;
   }
 
-  /** Continues the walk that removes the member's copies of keys whose writes may be lost. */
-  *#forget(peer: string, pass: Pass, { source, held, shouldContinue }: ForgetOptions): Task {
-    const { name: remote, log, clock, timers, bandwidth, sendLocalBatch, doubtAbout } = this.#deps;
-    const deps = { clock, local: sendLocalBatch, remote: source.sendBatch };
-    const doubt = doubtAbout(peer);
-    const databases = (held.databases ?? ALL_DATABASES) & ~(doubt?.durable ?? 0);
-    const selection = { ...held, databases };
+  *#forget(member: Member, doubt: Doubt): Task {
+    const { name: remote, log, clock, timers, bandwidth, sendLocalBatch, store } = this.#deps;
+    const { send, sendBatch } = this.#storeOf(member);
+    const deps = { clock, store, local: sendLocalBatch, remote: sendBatch };
+    const selection = { ...this.#heldKeys(), databases: doubt.databases };
     let keys = 0;
-    while (doubt !== undefined && pass.forgetCursor !== undefined && !selectsNothing(selection)) {
-      const page = yield* readWalkPage(source.send, selection, OFFERS, pass.forgetCursor);
-      if (!shouldContinue()) interrupt();
+    const { revision } = doubt;
+    const source = this.#sources.get(member.id) ?? interrupt();
+    let cursor = source.walk?.revision === revision ? source.walk.cursor : 0n;
+    for (let isDone = selectsNothing(selection); !isDone; isDone = cursor === 0n) {
+      const page = yield* readWalkPage(send, selection, OFFERS, cursor);
+      if (this.#isStopped) interrupt();
       keys += yield* forgetPage(deps, doubt, page.frame);
-      pass.forgetCursor = page.cursor === 0n ? undefined : page.cursor;
+      cursor = page.cursor;
+      source.walk = { revision, cursor };
       yield* pause(timers, Math.max(PAGE_PAUSE_MS, Math.ceil(bandwidth.take(page.frame.length))));
     }
-    pass.forgetCursor = undefined;
+    const peer = member.id;
     if (keys > 0)
       log.warn({ remote, peer, keys }, 'removed keys from a remote cluster that has missed writes');
   }

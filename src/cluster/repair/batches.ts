@@ -160,6 +160,23 @@ export function offerFrame(offers: readonly Uint8Array[]): Uint8Array {
   return frameFor(offers, wire.OP_GET, wire.OFFER_FLAGS);
 }
 
+/**
+ * Like `offerFrame`, with versions of at least `lowestFor`. The receiver then reports a key as
+ * evicted only if it may have evicted a write of that key from that version on.
+ */
+export function offersAtLeast(
+  offers: readonly Uint8Array[],
+  lowestFor: (offer: Uint8Array) => bigint,
+): Uint8Array {
+  const frame = offerFrame(offers);
+  for (const offer of requestsOf(frame)) {
+    const lowest = lowestFor(offer);
+    if (versionOf(offer) < lowest)
+      viewOf(offer).setBigUint64(wire.REQUEST_HEADER_BYTES, lowest, true);
+  }
+  return frame;
+}
+
 export function noticeFrame(notices: readonly Uint8Array[]): Uint8Array {
   return frameFor(notices, wire.OP_GET, wire.FLAG_PEEK | wire.FLAG_USAGE);
 }

@@ -14,9 +14,7 @@
 import { all, interrupt, pause, type Task } from '../../base/task.js';
 import { firstVersionAt, versionTimeMs } from '../../base/versionTime.js';
 import { OFFERS, type Selection, selectsNothing, walk } from '../../pipeline/walk.js';
-import { viewOf } from '../../protocol/bytes.js';
 import { STATUS } from '../../protocol/status.js';
-import { REQUEST_HEADER_BYTES } from '../../protocol/wire.js';
 import type { Store } from '../../store/store.js';
 import { hasFeature } from '../../topology/versions.js';
 import type { HintBuffer } from '../replication/hints/hintBuffer.js';
@@ -27,6 +25,7 @@ import {
   keyOf,
   OFFER,
   offerFrame,
+  offersAtLeast,
   purgeFrame,
   requestsOf,
   type SendBatch,
@@ -158,7 +157,11 @@ export class Forgetting {
   *#dropUnconfirmed(peer: string, page: Uint8Array, gap: Gap): Task<number> {
     const { view, progress, client, sendLocalBatch } = this.#deps;
     const older = requestsOf(page).filter((it) => versionTimeMs(versionOf(it)) <= gap.untilMs);
-    const verdicts = yield* this.#offer(peer, offersAtLeast(older, firstVersionAt(gap.fromMs)));
+    const first = firstVersionAt(gap.fromMs);
+    const verdicts = yield* this.#offer(
+      peer,
+      offersAtLeast(older, () => first),
+    );
     const doubtful = new Set(older.filter((_, n) => verdicts[n] === OFFER.evicted));
     const isWitness = (id: string): boolean =>
       id !== peer &&
@@ -181,15 +184,4 @@ export class Forgetting {
     const verdicts: readonly number[] = Object.values(OFFER);
     return statuses.every((it) => verdicts.includes(it)) ? statuses : interrupt();
   }
-}
-
-/**
- * Raises the versions of offers to `lowest`. The receiver then reports a key as evicted only if it
- * may have evicted a write of that key from the time of the gap.
- */
-function offersAtLeast(offers: readonly Uint8Array[], lowest: bigint): Uint8Array {
-  const frame = offerFrame(offers);
-  for (const offer of requestsOf(frame))
-    if (versionOf(offer) < lowest) viewOf(offer).setBigUint64(REQUEST_HEADER_BYTES, lowest, true);
-  return frame;
 }

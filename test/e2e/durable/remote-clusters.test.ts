@@ -8,7 +8,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { type Client, connect } from '../../../src/client/index.js';
 import type { StatusRemote } from '../../../src/protocol/http/clusterDocuments.js';
 import { STATUS } from '../../../src/protocol/status.js';
-import { OP_CHECK_RESYNC, OP_RESYNC } from '../../../src/protocol/wire.js';
+import { OP_CHECK_RESYNC, OP_RESYNC, OP_WITHHOLD } from '../../../src/protocol/wire.js';
 import { tempDir } from '../../support/tempDir.js';
 import { byTier, VARIANT } from '../../support/tier.js';
 import { waitFor } from '../../support/waitFor.js';
@@ -378,9 +378,28 @@ describe('two single nodes', () => {
     }
   });
 
+  it('lets no later renewal of a durable key undo its delete, and the later expiry win', () =>
+    withClients([east, west], 2, async (inEast, inWest) => {
+      await inEast.call('MSET', '{s}ended', 'session', '{s}renewed', 'session');
+      await expect.poll(() => inWest.call('EXISTS', '{s}ended', '{s}renewed')).toBe(2);
+      link.cut();
+      await inEast.del('{s}ended');
+      await inEast.call('EXPIRE', '{s}renewed', 5000);
+      await east.waitFor({ state: 'disconnected' });
+      await inWest.touch('{s}ended', '1h');
+      await inWest.call('EXPIRE', '{s}ended', 3000);
+      await inWest.call('EXPIRE', '{s}renewed', 1000);
+      link.heal();
+      await Promise.all([east.waitFor(SETTLED), west.waitFor(SETTLED)]);
+      for (const client of [inEast, inWest]) {
+        await expect.poll(() => client.call('EXISTS', '{s}ended')).toBe(0);
+        await expect.poll(() => client.call('TTL', '{s}renewed')).toBeLessThanOrEqual(1000);
+      }
+    }));
+
   it('does not let a client request a resync', async () => {
     const socket = await RawSocket.connect(east.cluster.at(0).url);
-    for (const opcode of [OP_RESYNC, OP_CHECK_RESYNC]) {
+    for (const opcode of [OP_RESYNC, OP_CHECK_RESYNC, OP_WITHHOLD]) {
       const { status } = await socket.request({ id: 1, opcode, key: 'west/a' });
       expect(status).toBe(STATUS.FORBIDDEN);
     }
@@ -457,7 +476,10 @@ describe('a full cluster that evicts its writes during an outage', () => {
       await settle();
       link.cut();
       await east.waitFor({ state: 'disconnected' });
-      await west.write(named('only west'), 'west');
+      await west.write([...named('only west'), ...changed], 'west');
+      await withClients([east, west], 0, async (_, inWest) => {
+        for (const key of deleted) await inWest.touch(key, '1h');
+      });
       await east.write(changed, 'new');
       await east.write(deleted, undefined);
       await withClients([east, west], 0, async (inEast) => {
@@ -471,8 +493,9 @@ describe('a full cluster that evicts its writes during an outage', () => {
       await expect.poll(() => seen(changed, 'new')).toEqual(new Set(['new']));
       await settle();
       expect(await seen(unchanged, 'old')).toEqual(new Set(['old']));
-      expect(await west.values(deleted)).toEqual([undefined]);
-      expect(await west.values(named('only west'))).toEqual(['west']);
+      for (const region of [east, west]) expect(await region.values(deleted)).toEqual([undefined]);
+      expect(await east.values(changed)).not.toContain('west');
+      expect(await seen(named('only west'), 'west')).toEqual(new Set(['west']));
       await withClients([east, west], 2, async (_, inWest) =>
         expect(await inWest.get(signal)).toBe('job'),
       );

@@ -38,6 +38,31 @@ describeBuilds('touch', (open) => {
     expect(rig.set('key', 'other', { version: overwritten }).status).toBe(STATUS.VERSION_MISMATCH);
   });
 
+  test('beside an earlier release stays below that release’s next write', () => {
+    const rig = open({ feedBytes: 1024 * 1024 });
+    rig.store.publish(true, 'peers');
+    rig.store.setCountsTouches(true);
+    const { version = 0n } = rig.set('key', 'old');
+    rig.nowMs += 60_000;
+    rig.call({ op: OP.TOUCH, key: 'key', ttlMs: 1000 });
+    rig.call({ op: OP.MERGE, key: 'key', value: 'new', version: version + 1024n });
+    expect(rig.get('key')).toBe('new');
+  });
+
+  test('of a durable key wins over earlier masters, but not over a later remote write', () => {
+    const quotas = [{ database: 0, bytes: 1024 * 1024, mode: 'noeviction' as const }];
+    const rig = open({ feedBytes: 1024 * 1024, quotas });
+    const versionIn = (ms: number): bigint => BigInt(rig.nowMs + ms) << 22n;
+    rig.store.publish(true, 'peers');
+    rig.set('key', 'value');
+    const [ofEarlierMaster, ofTakeover, ofRemote] = [versionIn(1), versionIn(2), versionIn(3)];
+    rig.store.setTakeoverVersion(ofTakeover);
+    rig.nowMs += 60_000;
+    rig.call({ op: OP.TOUCH, key: 'key', ttlMs: 1000 });
+    expect(rig.meta('key').version).toBeGreaterThan(ofEarlierMaster);
+    expect(rig.meta('key').version).toBeLessThan(ofRemote);
+  });
+
   test('of an outdated copy leaves later writes above a version that was dropped', () => {
     const rig = open({ feedBytes: 1024 * 1024 });
     rig.store.publish(true, 'peers');

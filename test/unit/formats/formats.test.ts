@@ -45,7 +45,7 @@ describe.each(FORMATS.map((format) => [format.name, format] as const))('%s', (_,
     if (process.env.GOLDEN === 'add') addGolden(format, name, sample.write());
     const stored = loadGolden(format).get(name);
     if (stored === undefined) throw new Error('a new sample needs its bytes: run with GOLDEN=add');
-    expect(formatDump(name, sample.write())).toBe(formatDump(name, stored));
+    if (!sample.isOnlyRead) expect(formatDump(name, sample.write())).toBe(formatDump(name, stored));
     expect(comparable(sample.read(stored))).toEqual(comparable(sample.meaning));
   });
 

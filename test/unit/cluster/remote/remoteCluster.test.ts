@@ -21,6 +21,7 @@ import {
   OP_RESYNC,
   OP_SCAN,
   OP_WATCH_TOPOLOGY,
+  OP_WITHHOLD,
   RESPONSE_CURSOR,
   RESPONSE_HAS_VALUE,
 } from '../../../../src/protocol/wire.js';
@@ -91,6 +92,9 @@ async function serveResync(link: FakeLink, timers: ManualTimers): Promise<void> 
   link.acknowledge(OP_GET, { status: STATUS.NOT_FOUND });
   await new Promise(setImmediate);
   timers.runUntilIdle();
+  link.acknowledge(OP_WITHHOLD);
+  await new Promise(setImmediate);
+  timers.runUntilIdle();
   const body = new Uint8Array(PAGE_HEADER_BYTES);
   link.acknowledge(OP_SCAN, { flags: RESPONSE_CURSOR | RESPONSE_HAS_VALUE, cursor: 0n, body });
   await new Promise(setImmediate);
@@ -136,6 +140,7 @@ function setUp(
       isRejectingWrites: false,
       hasEvicted: false,
       highestVersion: 0n,
+      highestEvictedVersion: 0n,
     },
     clocks: { minFutureVersion: 2n ** 64n },
     maxValueBytes: 1024,

@@ -51,6 +51,7 @@ it('pauses for an hour between periodic resyncs that take more than an hour', as
     lastContact: { advance: ignore, isSeparated: () => false },
     connected: () => remote,
     doubtAbout: () => undefined,
+    onForgotten: ignore,
   });
   resync.setMembers(['x']);
   const topology = firstTopology([remote]);

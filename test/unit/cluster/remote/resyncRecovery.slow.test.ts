@@ -7,6 +7,7 @@ import { TokenBucket } from '../../../../src/base/tokenBucket.js';
 import { firstVersionAt } from '../../../../src/base/versionTime.js';
 import { RemoteCluster } from '../../../../src/cluster/remote/remoteCluster.js';
 import { resyncBitOf } from '../../../../src/cluster/remote/resyncRequest.js';
+import { withholdService } from '../../../../src/cluster/remote/withholdRequest.js';
 import { localBatchSender } from '../../../../src/cluster/repair/batches.js';
 import { ReplicaState } from '../../../../src/cluster/replication/replicaState.js';
 import { NO_CREDENTIALS } from '../../../../src/cluster/transport/peerCredentials.js';
@@ -21,16 +22,19 @@ import {
   FLAG_VERSION,
   LEVEL_QUORUM,
   OP_CHECK_RESYNC,
+  OP_CLEAR,
   OP_DELETE,
   OP_GET,
   OP_MERGE,
   OP_RESYNC,
   OP_SCAN,
   OP_WATCH_TOPOLOGY,
+  OP_WITHHOLD,
   RESPONSE_HAS_VALUE,
 } from '../../../../src/protocol/wire.js';
+import { PEER } from '../../../../src/security/principal.js';
 import { encodeTopology } from '../../../../src/topology/topologyCodec.js';
-import { PipelineHarness } from '../../../support/pipelineHarness.js';
+import { PipelineHarness, RecordingSession } from '../../../support/pipelineHarness.js';
 import { firstTopology, member } from '../support/clusters.js';
 
 const replicaState = new ReplicaState(new Int32Array(new SharedArrayBuffer(64)));
@@ -121,6 +125,16 @@ class RemoteNode {
       const body = encodeTopology(firstTopology([member('x')]));
       return responseMessage({ id, opcode, status: STATUS.OK, flags: RESPONSE_HAS_VALUE, body });
     }
+    if (opcode === OP_WITHHOLD) {
+      const session = new RecordingSession(PEER);
+      const { store, timers: clock } = this.node;
+      withholdService({ store, clock }).handle(session, request, bytes);
+      return responseMessage({
+        id,
+        opcode,
+        status: session.responses[0]?.status ?? STATUS.INTERNAL,
+      });
+    }
     const isResync = opcode === OP_RESYNC || opcode === OP_CHECK_RESYNC;
     const status = isResync ? STATUS.OK : this.refuse(request);
     if (status !== undefined) return responseMessage({ id, opcode, status });
@@ -145,6 +159,7 @@ function setUp() {
     isRejectingWrites: false,
     hasEvicted: false,
     highestVersion: 0n,
+    highestEvictedVersion: 0n,
   };
   const warnings: object[] = [];
   view.identify('a');
@@ -177,6 +192,7 @@ function setUp() {
       cluster.tick(timers.monotonicMs(), ms === 0 ? resyncRequests : 0);
       timers.runUntilIdle();
       timers.advance(250);
+      remote.node.timers.advance(250);
       await new Promise(setImmediate);
     }
   };
@@ -342,30 +358,73 @@ describe.each(['first', 'periodic'])(
   },
 );
 
-it.each([true, false])(
-  'the member forgets only if a peer has died in the outage (%s)',
-  async (dies) => {
-    const { remote, local, cluster, timers, store, run, runUntil, settle } = setUp();
+describe('after an outage in which this node has evicted its writes', () => {
+  const OUTDATED = ['evicted', 'overwritten', 'written by both', 'written between outages'];
+
+  /** The death of a peer loses its backlog. */
+  async function setUpOutage(isLost: boolean) {
+    const rig = setUp();
+    const { remote, local, timers, store, run, settle } = rig;
     const write = (node: PipelineHarness, key: string): void =>
       merge(node, key, firstVersionAt(timers.nowMs()), 'v');
     for (const node of [local, remote.node])
-      for (const key of ['evicted', 'kept']) write(node, key);
+      for (const key of ['evicted', 'overwritten', 'kept']) write(node, key);
     await settle();
     await run(5_000);
     remote.cut();
     await run(5_000);
-    write(remote.node, 'only there');
-    await run(5_000);
-    // Without peers a delete leaves only a watermark, as the eviction of a new value does.
-    write(local, 'only there');
-    for (const key of ['evicted', 'only there'])
-      local.pipeline.callLocal(requestFrame({ id: 0, opcode: OP_DELETE, key }), ignore);
-    store.hasEvicted = true;
-    if (dies) local.view.setDown(['b']);
-    await run(1_000);
+    write(remote.node, 'written by both');
     remote.heal();
-    await runUntil(() => cluster.report().lagMs === 0);
-    const values = ['evicted', 'kept', 'only there'].map((key) => valueOn(remote.node, key));
-    expect(values).toEqual([dies ? undefined : 'v', 'v', 'v']);
-  },
-);
+    write(remote.node, 'written between outages');
+    remote.cut();
+    await run(5_000);
+    for (const key of OUTDATED) write(local, key);
+    // Without peers a delete leaves only a watermark, as the eviction of a new value does.
+    for (const key of OUTDATED.filter((it) => it !== 'overwritten'))
+      local.pipeline.callLocal(requestFrame({ id: 0, opcode: OP_DELETE, key }), ignore);
+    Object.assign(store, { hasEvicted: true, highestEvictedVersion: local.store.highestVersion });
+    if (isLost) local.view.setDown(['b']);
+    await run(1_000);
+    return { ...rig, served: () => OUTDATED.filter((key) => valueOn(remote.node, key)) };
+  }
+
+  it('the member serves no outdated key from the moment that it is connected', async () => {
+    const { remote, cluster, served, runUntil } = await setUpOutage(true);
+    remote.heal();
+    await runUntil(() => {
+      expect(served()).toEqual([]);
+      return cluster.report().lagMs === 0;
+    });
+    expect(valueOn(remote.node, 'kept')).toBe('v');
+  });
+
+  it('the member withholds its keys until an interrupted walk has ended', async () => {
+    const { remote, served, run, settle } = await setUpOutage(true);
+    remote.refuse = ({ opcode }) => (opcode === OP_SCAN ? STATUS.BUSY : undefined);
+    remote.heal();
+    await run(30_000);
+    expect([served(), valueOn(remote.node, 'kept')]).toEqual([[], undefined]);
+    remote.refuse = () => undefined;
+    await settle();
+    expect([served(), valueOn(remote.node, 'kept')]).toEqual([[], 'v']);
+  });
+
+  it('a clear of this cluster removes nothing from the member', async () => {
+    const { remote, local, store, settle } = await setUpOutage(true);
+    local.pipeline.callLocal(requestFrame({ id: 0, opcode: OP_CLEAR }), ignore);
+    local.timers.runUntilIdle();
+    store.clearVersions = local.store.clearVersions;
+    remote.heal();
+    await settle();
+    expect(valueOn(remote.node, 'kept')).toBe('v');
+  });
+
+  it('the member forgets nothing if no backlog is lost', async () => {
+    const { remote, cluster, served, runUntil } = await setUpOutage(false);
+    remote.heal();
+    await runUntil(() => {
+      expect(served()).toEqual(OUTDATED);
+      return cluster.report().lagMs === 0;
+    });
+  });
+});

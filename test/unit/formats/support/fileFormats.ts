@@ -246,14 +246,19 @@ function remoteGapsFile(device: Device, folder: string) {
   const log = { debug: ignore, info: ignore, warn: ignore, error: ignore };
   const deps = { name: 'west', clock: CLOCK, log, location: { device, folder } };
   const gaps = new Gaps({ ...deps, store: { highestVersion: 0n } }, 0);
-  const save = ({ sinceMs, cutMs }: Gap): void => {
+  const save = ({ sinceMs }: Gap): void => {
     gaps.open('a', sinceMs);
-    gaps.onDown('a', cutMs);
     gaps.lose('a');
     gaps.stop();
   };
   return { load: () => gaps.get('a'), save };
 }
+
+const REMOTE_GAPS = storeSample('cluster.gaps.west', remoteGapsFile, {
+  sinceMs: START_MS - 9,
+  lostUntilMs: CLOCK.nowMs(),
+  revision: 0,
+});
 
 /** The record of a master whose partition 5 has a write that no entry has yet. */
 function positionsRecord(): LogRecord {
@@ -377,12 +382,8 @@ export const FILE_FORMATS: readonly Format[] = [
         clusterId: CLUSTER,
         timeMs: START_MS,
       }),
-      'remote gaps': storeSample('cluster.gaps.west', remoteGapsFile, {
-        sinceMs: START_MS - 9,
-        cutMs: START_MS - 7,
-        upMs: Number.MAX_SAFE_INTEGER,
-        lostUntilMs: CLOCK.nowMs(),
-      }),
+      'remote gaps': { ...REMOTE_GAPS, isOnlyRead: true },
+      'remote gaps: without an outage': REMOTE_GAPS,
       'unclean shutdown': storeSample(
         'cluster.gap',
         (device, folder) => shutdownMarkerFile(device, folder, true),

@@ -16,6 +16,8 @@ export interface Sample {
   read(bytes: Uint8Array): unknown;
   /** The result that `read` must have. */
   readonly meaning: unknown;
+  /** The stored bytes fill a field that today's writer leaves empty, as every release may. */
+  readonly isOnlyRead?: boolean;
 }
 
 export type Samples = Readonly<Record<string, Sample>>;

@@ -8,6 +8,7 @@ import { FOR_MASTER, indirectRequest } from '../../../../src/cluster/coordinator
 import { replicaCheckRequest } from '../../../../src/cluster/coordinator/replicaChecks.js';
 import { partRequest } from '../../../../src/cluster/durable/messages.js';
 import { resyncRequest } from '../../../../src/cluster/remote/resyncRequest.js';
+import { withholdRequest } from '../../../../src/cluster/remote/withholdRequest.js';
 import { CLOCK_REQUEST } from '../../../../src/cluster/replication/clockMonitor.js';
 import { decodeFence, encodeFence } from '../../../../src/cluster/replication/epochFence.js';
 import * as watermark from '../../../../src/cluster/replication/watermarkCheck.js';
@@ -29,6 +30,7 @@ import { fillRequest, leaseRequest } from '../../../../src/protocol/leaseRequest
 import { lockRequest, unlockRequest } from '../../../../src/protocol/lock.js';
 import * as pubsub from '../../../../src/protocol/pubsub.js';
 import { type Request, requestFrame } from '../../../../src/protocol/request.js';
+import { firstRequest } from '../../../../src/protocol/requestReader.js';
 import { decodeCall, encodeCall, encodeLimits } from '../../../../src/protocol/resp/call.js';
 import { responseMessage } from '../../../../src/protocol/response.js';
 import { encodeSiblingWrite } from '../../../../src/protocol/siblings.js';
@@ -220,6 +222,12 @@ const PEER_REQUESTS: Samples = {
     write: () => resyncRequest('west', 'a', true),
     read: keyOf,
     meaning: [wire.OP_CHECK_RESYNC, bytesOf('west/a')],
+  },
+  OP_WITHHOLD: {
+    write: () => withholdRequest({ lostUntilMs: 1000, databases: 5 }),
+    read: (bytes) =>
+      [wire.FLAG_VERSION, wire.FLAG_LIMIT].map((it) => firstRequest(bytes).field(it)),
+    meaning: [1000n << 22n, 5n],
   },
   OP_FRAGMENT: {
     write: () => Buffer.concat([...fragmentsOf(bytesOf('frame'))]),
