@@ -35,6 +35,7 @@ export { rejectWrites } from "./base/readOnly";
 export { setReadOnlyDatabases } from "./base/readOnly";
 export { expectLocations } from "./memory/stub";
 export { setMasterLease } from "./memory/masterLease";
+export { TOMBSTONE_GRACE_MS } from "./memory/itemStatus";
 export { withhold } from "./memory/withholding";
 export { sipHash13 } from "./base/siphash";
 export { SLOTS, fillCrcTables, slotOf } from "./base/slot";

@@ -24,6 +24,7 @@ import { messageOf } from '../../base/errors.js';
 import type { Logger } from '../../base/logger.js';
 import type { Runtime } from '../../base/runtime.js';
 import type { Timer } from '../../base/timers.js';
+import { versionTimeMs } from '../../base/versionTime.js';
 import { shutdownSaveMs } from '../../config/shutdownTimes.js';
 import type { Store } from '../../store/store.js';
 import { closing, type Device, isResourceExhausted } from '../disk/device.js';
@@ -431,13 +432,17 @@ export class Compactor {
   }
 
   /**
-   * The highest version that the store has evicted, but at most `limit`. Cleanup and old tombstones
-   * raise the watermarks too, but give no reason to distrust a peer's keys after a restart.
+   * The highest version that the store has evicted, but at most `limit`. Tombstones whose grace
+   * period has ended raise the watermarks too, but give no reason to distrust a peer's keys after
+   * a restart. Those of expiries may go early without counting as evictions.
    */
   #evictedUpTo(limit: bigint): bigint {
-    const { store } = this.#deps;
+    const { store, clock } = this.#deps;
     const { policy, chain, forced } = store.stats().evicted;
-    const highest = policy + chain + forced > 0 ? store.highestEvictedVersion : 0n;
+    const highest = store.highestEvictedVersion;
+    const graceMs = store.arenas[0]?.constant('TOMBSTONE_GRACE_MS') ?? 0;
+    const isRecent = versionTimeMs(highest) > clock.nowMs() - graceMs;
+    if (policy + chain + forced === 0 && !isRecent) return 0n;
     return highest < limit ? highest : limit;
   }
 }

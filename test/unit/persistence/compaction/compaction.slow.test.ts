@@ -210,6 +210,27 @@ test('keeps replicated tombstones until their grace period ends', async () => {
   }
 });
 
+test('keeps the eviction watermark if only the tombstones of expiries were evicted', async () => {
+  const { log, compactor } = openCompacted();
+  const { rig, writer } = log;
+  rig.store.publish(true, 'peers');
+  const feeds = rig.store.openAllFeeds('peers');
+  for (let round = 0; !rig.store.hasEvicted; round++) {
+    const key = (n: number): string => `${round} ${n}`.padEnd(200);
+    rig.run(Array.from({ length: 500 }, (_, n) => ({ op: OP.SET, key: key(n), ttlMs: 10 })));
+    writer.commit();
+    for (const feed of feeds) {
+      while (feed.next());
+      feed.release();
+    }
+    rig.nowMs += 20;
+    rig.lane.sweep(rig.nowMs, rig.lane.sweepLines());
+  }
+  expect(rig.store.stats().evicted).toMatchObject({ policy: 0, chain: 0, forced: 0 });
+  await compactor.compact();
+  expect(writer.manifest.evicted).toBeGreaterThan(0n);
+});
+
 test('a purged key stays absent unless it was received again', async () => {
   const { log, compactor } = openCompacted();
   const { rig } = log;
