@@ -190,7 +190,7 @@ export function versionAfter(item: u32): u64 {
  *
  * A client's touch in a durable database `mustWin` over the writes of earlier masters, so it uses
  * the clock too. With remote clusters that would undo a delete which is still on its way. The host
- * then sets H_TAKEOVER_VERSION, which no earlier master has reached, and the touch passes only that.
+ * then sets H_TAKEOVER_VERSION, which no earlier master has reached. The touch passes only that.
  */
 @inline
 export function versionOfTouch(item: u32, mustWin: bool): u64 {

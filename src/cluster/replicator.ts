@@ -12,6 +12,7 @@
  */
 
 import { alignedDelayMs } from '../base/alignedTimers.js';
+import { FEATURES } from '../base/clusterVersion.js';
 import { coalesce } from '../base/coalesce.js';
 import { databaseOf, isInMask } from '../base/databases.js';
 import { invariant } from '../base/invariant.js';
@@ -29,8 +30,8 @@ import { cacheRecordsOf, type FeedReader } from '../store/feedReader.js';
 import type { StoreLane } from '../store/lane.js';
 import type { Store } from '../store/store.js';
 import { INITIAL_VERSION } from '../topology/bootstrap.js';
-import type { Member, Topology } from '../topology/topology.js';
-import { hasFeature } from '../topology/versions.js';
+import { type Member, membersOf, type Topology } from '../topology/topology.js';
+import { highestCommonVersion } from '../topology/versions.js';
 import { DurableReplication, type DurableReplicationDeps } from './durable/durableReplication.js';
 import { withRoutedMerges } from './durable/routedMerges.js';
 import { LinkMonitor, type LinkMonitorDeps } from './membership/linkMonitor.js';
@@ -278,11 +279,15 @@ export class Replicator {
     });
   }
 
-  /** A touch must stay below the next write of any node, also of one in a remote cluster. */
+  /**
+   * A touch must stay below the next write of any node, also of one in a remote cluster. No format
+   * changes, so the releases of the members decide, without a raise of the cluster version.
+   */
   #gateTouches(): void {
     const { store, view } = this.#deps;
     const topologies = [view, ...(this.remotes?.clusters ?? [])].map(({ topology }) => topology);
-    store.setCountsTouches(topologies.some((it) => it && !hasFeature(it, 'orderedTouches')));
+    const members = topologies.flatMap((topology) => membersOf(topology));
+    store.setCountsTouches(highestCommonVersion(members) < FEATURES.orderedTouches);
   }
 
   /** See `versionOfTouch` in the core. */

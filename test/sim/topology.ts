@@ -1,4 +1,5 @@
 /** Topologies for scenarios that bypass consensus. */
+import { SUPPORTED_VERSIONS } from '../../src/base/clusterVersion.js';
 import { NO_DIGEST, type Strategy, type Topology } from '../../src/topology/topology.js';
 import { INSTANCE_ID } from './dataNode.js';
 import type { Host } from './host.js';
@@ -19,6 +20,7 @@ export function topologyOf(
     zone: '',
     weight: 1,
     demoted: false,
+    versions: SUPPORTED_VERSIONS,
   }));
   members.sort((a, b) => (a.id < b.id ? -1 : 1));
   return {

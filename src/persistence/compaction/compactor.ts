@@ -440,7 +440,7 @@ export class Compactor {
     const { store, clock } = this.#deps;
     const { policy, chain, forced } = store.stats().evicted;
     const highest = store.highestEvictedVersion;
-    const graceMs = store.arenas[0]?.constant('TOMBSTONE_GRACE_MS') ?? 0;
+    const graceMs = store.constant('TOMBSTONE_GRACE_MS');
     const isRecent = versionTimeMs(highest) > clock.nowMs() - graceMs;
     if (policy + chain + forced === 0 && !isRecent) return 0n;
     return highest < limit ? highest : limit;

@@ -38,6 +38,14 @@ const SEED_PORT = 1;
 const ignore = (): void => {};
 const REMOTE = firstTopology([member('x', { port: 2 })]);
 
+const STORE = {
+  clearVersions: NO_CLEARS,
+  isRejectingWrites: false,
+  hasEvicted: false,
+  highestVersion: 0n,
+  highestEvictedVersion: 0n,
+};
+
 /** A link whose other end is the test. */
 class FakeLink {
   readonly deps: PeerLinkDeps;
@@ -135,13 +143,7 @@ function setUp(
     credentials: NO_CREDENTIALS,
     makeLink: (deps) => links[links.push(new FakeLink(deps)) - 1] as FakeLink,
     progress: { maxVersionLeadMs: () => 500, requestTick: ignore, replicaState },
-    store: {
-      clearVersions: NO_CLEARS,
-      isRejectingWrites: false,
-      hasEvicted: false,
-      highestVersion: 0n,
-      highestEvictedVersion: 0n,
-    },
+    store: STORE,
     clocks: { minFutureVersion: 2n ** 64n },
     maxValueBytes: 1024,
     sendLocal: ignore,
