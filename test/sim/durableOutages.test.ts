@@ -233,6 +233,7 @@ it.each(variants(['successor', 'follower']))(
     const owners = cluster.node((await fixture.roles())[0]).view.chainOf(QUEUE_KEY);
     const [first = '', second = '', third = ''] = owners.map(({ id }) => id);
     const push = `RPUSH list ${'v'.repeat(20_000)}`;
+    cluster.logged.length = 0;
     for (let n = 1; n <= 500; n++) expect(await fixture.run(first, push)).toBe(`OK :${n}`);
     await cluster.stop(first, 'SIGKILL');
     await cluster.sleep(DEMOTION_MS);

@@ -10,6 +10,7 @@ import {
   type StateFileReport,
 } from '../../cluster/upgrade/directoryCheck.js';
 import { readKeyFile } from '../../config/keys.js';
+import { readBootId } from '../../config/machine.js';
 import { type Device, encryptedDevice, systemDevice } from '../../persistence/disk/device.js';
 import { DataKeys } from '../../persistence/disk/encryption.js';
 import { lockFolder } from '../../persistence/disk/lock.js';
@@ -36,7 +37,8 @@ Examples:
   orlop log salvage /var/lib/orlop            repairs a damaged log; stop the node first
 
 inspect and verify are read-only and safe while the node is running. salvage keeps each damaged file
-under a new name and replaces it with its intact records.`;
+under a new name and replaces it with its intact records. In a durable database, it drops the rest
+of a transaction that is partly lost.`;
 
 interface LogFlags {
   readonly dataKeyFile?: string;
@@ -122,7 +124,7 @@ function show(
 
 /** Returns whether a node would start on the directory. */
 function inspect(device: Device, folder: string, shell: Shell<LogFlags>): boolean {
-  const report = inspectFolder(device, folder);
+  const report = inspectFolder(device, folder, readBootId());
   const state = inspectStateFiles(device, folder);
   show(report, state, shell);
   const hasDamagedLog = report.files.some(({ condition }) => condition === 'damaged');
@@ -136,7 +138,8 @@ function verify(device: Device, folder: string, shell: Shell<LogFlags>): void {
 function salvage(device: Device, folder: string, shell: Shell<LogFlags>): void {
   const lock = lockFolder(folder);
   try {
-    const report = salvageFolder({ device, clock: systemClock, random: systemRandom }, folder);
+    const deps = { device, clock: systemClock, random: systemRandom, bootId: readBootId() };
+    const report = salvageFolder(deps, folder);
     // Only the log can be salvaged. The message about another file says what to do with it.
     const left = inspectStateFiles(device, folder).filter(isDamaged);
     const lines = [...formatSalvageReport(report), ...left.map(formatState)];
@@ -151,11 +154,12 @@ function salvage(device: Device, folder: string, shell: Shell<LogFlags>): void {
 function salvageReportToJson({ manifestProblem, files }: SalvageReport): object {
   return {
     manifest_problem: manifestProblem,
-    files: files.map(({ name, problem, into, keptRecords, lostBytes, keptAs }) => ({
+    files: files.map(({ name, problem, into, keptRecords, droppedRecords, lostBytes, keptAs }) => ({
       name,
       problem,
       into,
       kept_records: keptRecords,
+      dropped_records: droppedRecords,
       lost_bytes: lostBytes,
       kept_as: keptAs,
     })),
@@ -170,9 +174,11 @@ function formatSalvageReport({ manifestProblem, files }: SalvageReport): string[
 }
 
 function formatSalvagedFile(file: SalvagedFile): string {
-  const { name, problem, into, keptRecords, lostBytes, keptAs } = file;
+  const { name, problem, into, keptRecords, droppedRecords, lostBytes, keptAs } = file;
   const kept = `${keptRecords} records salvaged into ${into}, at least ${lostBytes} bytes lost`;
   const parts = [problem, into === undefined ? 'no records salvaged' : kept];
+  if (droppedRecords > 0)
+    parts.push(`${droppedRecords} records of partly lost transactions dropped`);
   if (keptAs !== undefined) parts.push(`original kept as ${keptAs}`);
   return `${name}: ${parts.join('; ')}`;
 }

@@ -7,12 +7,18 @@ export const TEMP_SUFFIX = '.new';
 
 /**
  * Creates or replaces a file. A crash leaves either the old or the new contents; once the call
- * returns, the new contents survive a power loss.
+ * returns, the new contents survive a power loss. `contents` can be a function of the path of the
+ * new file, which exists by then.
  */
-export function replaceFile(device: Device, folder: string, name: string, bytes: Uint8Array): void {
+export function replaceFile(
+  device: Device,
+  folder: string,
+  name: string,
+  contents: Uint8Array | ((path: string) => Uint8Array),
+): void {
   const tempPath = join(folder, `${name}${TEMP_SUFFIX}`);
   closing(device.create(tempPath), (file) => {
-    writeFully(file, bytes, 0);
+    writeFully(file, typeof contents === 'function' ? contents(tempPath) : contents, 0);
     file.sync();
   });
   device.rename(tempPath, join(folder, name));

@@ -17,11 +17,13 @@ import {
   renameSync,
   type StatsFs,
   statfsSync,
+  statSync,
   unlinkSync,
   writeSync,
 } from 'node:fs';
 import { open, statfs } from 'node:fs/promises';
 import { constants as osConstants } from 'node:os';
+import { dirname } from 'node:path';
 import { codeOf, messageOf } from '../../base/errors.js';
 import type { DataKeys } from './encryption.js';
 
@@ -57,6 +59,8 @@ export interface Device {
   remove(path: string): void;
   /** Makes creations, renames and removals in the folder durable. */
   syncFolder(folder: string): void;
+  /** When a file was created, which no copy of it shares. Undefined if that is not recorded. */
+  birthOf?(path: string): string | undefined;
   /** Only if changes are queued (`writeBehindDevice`): calls back with the result of all so far. */
   whenWritten?(done: (error?: unknown) => void): void;
   /** Only if changes are queued: whether the next one would have to wait. */
@@ -118,6 +122,16 @@ export async function syncFolderAsync(folder: string): Promise<void> {
   }
 }
 
+/**
+ * Without birth times, Node reports 0 or the time of the last change, which is not constant. The
+ * folder shows which it is, since that has changed after its creation.
+ */
+function birthOf(path: string): string | undefined {
+  const { birthtimeNs, ctimeNs } = statSync(dirname(path), { bigint: true });
+  if (birthtimeNs === 0n || birthtimeNs === ctimeNs) return undefined;
+  return String(statSync(path, { bigint: true }).birthtimeNs);
+}
+
 /** The real file system. */
 export const systemDevice: Device = {
   makeFolder(folder) {
@@ -138,6 +152,7 @@ export const systemDevice: Device = {
     const flags = constants.O_RDWR | constants.O_CREAT | constants.O_TRUNC;
     return systemFile(openSync(path, flags, FILE_MODE));
   },
+  birthOf,
   rename: renameSync,
   remove: unlinkSync,
   syncFolder(folder) {

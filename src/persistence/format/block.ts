@@ -31,6 +31,8 @@ export const FLAG_CONTINUED = 1 << 1;
 const KNOWN_FLAGS = FLAG_LAST | FLAG_CONTINUED;
 /** Alignment of all blocks and records in a file. */
 export const ALIGN_BYTES = 8;
+/** Disks write, and lose, multiples of this. */
+export const SECTOR_BYTES = 512;
 
 /** Header fields, as indexes of 32-bit words. */
 const CHECKSUM = 0;
@@ -97,6 +99,20 @@ export function blockLength(bytes: Uint8Array, at: number): number {
   const length = words[BYTES] ?? 0;
   if (words[MAGIC] !== BLOCK_MAGIC || length % ALIGN_BYTES !== 0) return 0;
   return length + BLOCK_HEADER_BYTES;
+}
+
+/**
+ * Whether a block with a wrong checksum is known to have ended its batch, because the damage is not
+ * in its flags. The caller has found its length to be right.
+ */
+export function hasEndedBatch(block: Uint8Array, seed: number, offset: number): boolean {
+  // The loss of a sector that begins within the header leaves its length, and clears its flags.
+  if ((offset % SECTOR_BYTES) + BLOCK_HEADER_BYTES > SECTOR_BYTES) return false;
+  const copy = Uint8Array.from(block);
+  const words = wordsOf(copy, 0, BLOCK_HEADER_BYTES / WORD_BYTES);
+  if (words[FLAGS] !== 0) return false;
+  words[FLAGS] = FLAG_CONTINUED;
+  return typeof verifyBlock(copy, 0, seed, offset) === 'string';
 }
 
 /**

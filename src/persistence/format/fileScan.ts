@@ -209,9 +209,9 @@ export class FileScan {
     return true;
   }
 
-  /** Returns buffered bytes starting at `offset`: at least one, except at end of file. */
-  window(offset: number): Uint8Array {
-    this.#load(offset, Math.min(CHUNK_BYTES, this.fileBytes - offset));
+  /** Returns buffered bytes starting at `offset`: at least `length`, except at end of file. */
+  window(offset: number, length = CHUNK_BYTES): Uint8Array {
+    this.#load(offset, Math.min(length, this.fileBytes - offset));
     return this.#raw.subarray(offset - this.#from, this.#to - this.#from);
   }
 

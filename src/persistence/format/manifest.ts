@@ -15,7 +15,10 @@
  * manifest stores a copy, in base64, under `summary`. Unlisted files are not part of the log.
  *
  * `boot` and `loss` tell a crash of the process, after which the kernel still has every write, from
- * the events that lose acknowledged ones.
+ * the events that lose acknowledged ones. A release ignores the fields that it does not know.
+ *
+ * `birth` is the creation time of the manifest's own file. If that differs, the directory is a copy,
+ * and may be older than the one that has acknowledged the node's last writes.
  */
 
 import { join } from 'node:path';
@@ -47,15 +50,19 @@ export interface Manifest {
   readonly floor: bigint;
   /**
    * The highest version of an evicted item whose record compaction may have dropped. It keeps the
-   * eviction watermarks over a restart. A release that does not know the field ignores it.
+   * eviction watermarks over a restart.
    */
   readonly evicted?: bigint | undefined;
   /** Oldest first. */
   readonly files: readonly ManifestFile[];
   /** The machine's boot id, if writes to the active file are acknowledged before their sync. */
   readonly boot?: string | undefined;
+  /** The boot id otherwise. A restart of the machine then loses no acknowledged write. */
+  readonly syncedBoot?: string | undefined;
+  /** The mask of the durable databases, if there are any. Salvage keeps their batches whole. */
+  readonly durable?: number | undefined;
   /**
-   * The log may have lost its unsynced `tail`, or any records through `damage`. This is kept
+   * The log may have lost its `tail`, or any records through `damage`. This is kept
    * until the next file begins, whose positions account for it (`wal/positionLog.ts`).
    */
   readonly loss?: 'tail' | 'damage' | undefined;
@@ -68,8 +75,13 @@ export function emptyManifest(random: Random): Manifest {
   return { node: random.bytes(NODE_ID_BYTES), next: 1, floor: 0n, files: [] };
 }
 
-export function encodeManifest(manifest: Manifest): string {
-  const { node, next, floor, evicted, files, boot, loss } = manifest;
+/** Whether the machine has run without a restart since the active file was written. */
+export function isSameBoot({ boot, syncedBoot }: Manifest, bootId: string | undefined): boolean {
+  return bootId !== undefined && (boot ?? syncedBoot) === bootId;
+}
+
+export function encodeManifest(manifest: Manifest, birth?: string): string {
+  const { node, next, floor, evicted, files, boot, syncedBoot, durable, loss } = manifest;
   const nodeText = Buffer.from(node).toString('hex');
   const listed = files.map(({ number, end, footer }) => ({
     number,
@@ -85,7 +97,10 @@ export function encodeManifest(manifest: Manifest): string {
     evicted: evicted?.toString(),
     files: listed,
     boot,
+    syncedBoot,
+    durable,
     loss,
+    birth,
   });
   return `${line}\ncrc32c ${checksumHex(line)}\n`;
 }
@@ -95,12 +110,23 @@ function checksumHex(line: string): string {
 }
 
 /** Returns the manifest, or the reason why it is invalid. Throws `UnsupportedFormatError`. */
-export function decodeManifest(text: string, path = MANIFEST): Manifest | string {
+export function decodeManifest(text: string, path = MANIFEST, device?: Device): Manifest | string {
   const [, line, sum] = MANIFEST_PATTERN.exec(text) ?? [];
   if (line === undefined) return 'the manifest is truncated or malformed';
   if (checksumHex(line) !== sum) return 'the manifest checksum does not match';
   const fields = JSON.parse(line) as Record<string, unknown>;
-  const { format, node, next, floor = '0', evicted, files, boot, loss } = fields;
+  const {
+    format,
+    node,
+    next,
+    floor = '0',
+    evicted,
+    files,
+    boot,
+    syncedBoot,
+    durable,
+    loss,
+  } = fields;
   if (format !== FORMAT) throw new UnsupportedFormatError(path, `format ${format}`);
   if (typeof node !== 'string' || !NODE_ID_PATTERN.test(node))
     return 'the manifest has an invalid node id';
@@ -111,6 +137,8 @@ export function decodeManifest(text: string, path = MANIFEST): Manifest | string
   const listed = files.map((file) => decodeFileEntry(file, next));
   if (!listed.every((file) => file !== undefined)) return 'the manifest has an invalid file entry';
   const bytes = Uint8Array.from(Buffer.from(node, 'hex'));
+  const { birth } = fields;
+  const isCopy = birth !== undefined && device !== undefined && birth !== device.birthOf?.(path);
   return {
     node: bytes,
     next,
@@ -118,6 +146,9 @@ export function decodeManifest(text: string, path = MANIFEST): Manifest | string
     ...(evicted !== undefined && { evicted: BigInt(String(evicted)) }),
     files: listed,
     ...(boot !== undefined && { boot: String(boot) }),
+    ...(syncedBoot !== undefined && { syncedBoot: String(syncedBoot) }),
+    ...(isPositiveInteger(durable) && { durable }),
+    ...(isCopy && { loss: 'tail' }),
     ...(loss !== undefined && { loss: loss === 'tail' ? 'tail' : 'damage' }),
   };
 }
@@ -138,7 +169,8 @@ function decodeFileEntry(value: unknown, next: number): ManifestFile | undefined
 /** Returns undefined if the folder has never held a log. Throws `LogDamageError`. */
 export function readManifest(device: Device, folder: string): Manifest | undefined {
   const text = readManifestText(device, folder);
-  const decoded = text === undefined ? undefined : decodeManifest(text, join(folder, MANIFEST));
+  const decoded =
+    text === undefined ? undefined : decodeManifest(text, join(folder, MANIFEST), device);
   if (typeof decoded === 'object') return decoded;
   const isEmpty = device.list(folder).every((name) => parseFileNumber(name) === undefined);
   if (decoded === undefined && isEmpty) return undefined;
@@ -157,7 +189,9 @@ function readManifestText(device: Device, folder: string): string | undefined {
 
 /** Replaces the manifest atomically and durably. */
 export function replaceManifest(device: Device, folder: string, manifest: Manifest): void {
-  replaceFile(device, folder, MANIFEST, Buffer.from(encodeManifest(manifest)));
+  replaceFile(device, folder, MANIFEST, (path) =>
+    Buffer.from(encodeManifest(manifest, device.birthOf?.(path))),
+  );
 }
 
 /** Returns the numbers of log files in the folder that the manifest does not list. */

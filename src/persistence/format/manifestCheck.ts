@@ -4,7 +4,7 @@ import { type Device, type DeviceFile, describeReadError, readFully } from '../d
 import { logFileName, logPath } from '../disk/fileNames.js';
 import { decodeFileHeader, FILE_HEADER_BYTES, type FileHeader } from './fileHeader.js';
 import { Footer } from './footer.js';
-import type { Manifest, ManifestFile } from './manifest.js';
+import { isSameBoot, type Manifest, type ManifestFile } from './manifest.js';
 import { type FileReport, verifyFile } from './verify.js';
 
 /** A file's header, or the reason why it is invalid, and the file's size. */
@@ -73,6 +73,7 @@ export function verifyListedFile(
   folder: string,
   file: ManifestFile,
   manifest: Manifest,
+  bootId?: string,
 ): FileReport {
   try {
     const { header, bytes } = readHeader(device, folder, file.number);
@@ -81,7 +82,7 @@ export function verifyListedFile(
     // Do not scan it: it may be encrypted with a key that only the other node has.
     if (mismatch?.foreign) return absentFileReport(file, mismatch.reason, bytes);
     const active = file.number === manifest.files.at(-1)?.number;
-    const report = verifyFile(device, folder, file, active);
+    const report = verifyFile(device, folder, file, active, isSameBoot(manifest, bootId));
     if (mismatch === undefined || report.condition === 'damaged') return report;
     return { ...report, condition: 'damaged', end: mismatch.offset, problem: mismatch.reason };
   } catch (error) {
@@ -109,6 +110,7 @@ function absentFileReport(
     synced: 0,
     footer: new Footer(),
     trailingBytes: fileBytes,
+    tail: 'none',
     trailingBlocks: { blocks: 0, bytes: 0, synced: 0 },
   };
 }

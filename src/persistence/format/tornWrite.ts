@@ -9,10 +9,20 @@
  *     valid │ valid │ invalid │ valid, synced through 2 │        torn: ends after block 2
  *       1       2        3         4
  *     valid │ valid │ invalid │ valid, synced through 3 │        damaged
+ *
+ * Without a power loss, the kernel has all that the process has written, synced or not. The file
+ * can then only end early, in the middle of the last write, and any other invalid block is damage.
  */
 
 import { asBuffer } from '../../base/asBuffer.js';
-import { ALIGN_BYTES, BLOCK_HEADER_BYTES, BLOCK_MAGIC, type BlockHeader } from './block.js';
+import {
+  ALIGN_BYTES,
+  BLOCK_HEADER_BYTES,
+  BLOCK_MAGIC,
+  type BlockHeader,
+  blockLength,
+  SECTOR_BYTES,
+} from './block.js';
 import type { FileScan } from './fileScan.js';
 
 /** Totals for the valid blocks that follow an invalid region. */
@@ -101,14 +111,34 @@ export type FileCondition =
   | 'damaged';
 
 /**
- * Classifies a file after its scan has ended. Only the `active` (last) file may be torn, and only
- * if the manifest does not record its end (`hasKnownEnd`).
+ * Whether the data after the valid blocks ends within its first block, as that of an interrupted
+ * write does. In preallocated space such a write ends at a sector boundary, and zeros follow.
  */
-export function classifyFile(scan: FileScan, active: boolean, hasKnownEnd: boolean): FileCondition {
+function isShortWrite(scan: FileScan): boolean {
+  const trailingBytes = countTrailingBytes(scan, scan.next);
+  const sectorEnd = Math.ceil((scan.next + trailingBytes) / SECTOR_BYTES) * SECTOR_BYTES;
+  const writtenBytes = Math.min(sectorEnd, scan.fileBytes) - scan.next;
+  if (trailingBytes === 0 || writtenBytes < BLOCK_HEADER_BYTES) return true;
+  return writtenBytes < blockLength(scan.window(scan.next), 0);
+}
+
+/**
+ * Classifies a file after its scan has ended. Only the `active` (last) file may be torn, and only
+ * if the manifest does not record its end (`hasKnownEnd`). `isSameBoot` says that the machine has
+ * not restarted since the file was written.
+ */
+export function classifyFile(
+  scan: FileScan,
+  active: boolean,
+  hasKnownEnd: boolean,
+  isSameBoot = false,
+): FileCondition {
   if (scan.readError !== undefined) return 'damaged';
   if (scan.ended === 'last') return 'intact';
   if (scan.ended === 'end' && hasKnownEnd) return 'intact';
   if (!active || hasKnownEnd || scan.header === undefined) return 'damaged';
   if (scan.ended === 'end') return 'torn';
-  return countTrailingBlocks(scan, scan.next).synced > scan.next ? 'damaged' : 'torn';
+  const { blocks, synced } = countTrailingBlocks(scan, scan.next);
+  if (isSameBoot && (blocks > 0 || !isShortWrite(scan))) return 'damaged';
+  return synced > scan.next ? 'damaged' : 'torn';
 }

@@ -35,6 +35,8 @@ export interface FileReport {
   readonly footer: Footer;
   /** Bytes after `end`, not counting zeros at the end of the file. */
   readonly trailingBytes: number;
+  /** The kind of data that follows the consecutive valid blocks, even those after `end`. */
+  readonly tail: 'none' | 'zeros' | 'invalid';
   /** Valid blocks found after `end`. */
   readonly trailingBlocks: TrailingBlocks;
 }
@@ -49,12 +51,13 @@ export function scanBlocks(scan: FileScan, onBlock: (cursor: RecordCursor) => vo
   }
 }
 
-/** `active` is true for the last file in the manifest. If torn, it is valid to its last cut. */
+/** See `classifyFile` for the last two parameters. A torn file is valid to its last cut. */
 export function verifyFile(
   device: Device,
   folder: string,
   { number, end }: ManifestFile,
   active: boolean,
+  isSameBoot = false,
 ): FileReport {
   return closing(new FileScan(device, logPath(folder, number), end), (scan) => {
     const footer = new Footer();
@@ -71,18 +74,20 @@ export function verifyFile(
           scan.abort('invalid footer');
       }
     });
-    const condition = classifyFile(scan, active, end !== undefined);
+    const condition = classifyFile(scan, active, end !== undefined, isSameBoot);
+    const trailingBytes = countTrailingBytes(scan, scan.next);
+    const tail = scan.ended !== 'broken' ? 'none' : trailingBytes === 0 ? 'zeros' : 'invalid';
     if (condition === 'torn' && cutEnd < scan.next) {
       return {
         ...verifyFile(device, folder, { number, end: cutEnd }, active),
         condition,
+        tail,
         fileBytes: scan.fileBytes,
         problem: 'incomplete transaction',
         trailingBytes: countTrailingBytes(scan, cutEnd),
         trailingBlocks: countTrailingBlocks(scan, cutEnd),
       };
     }
-    const trailingBytes = countTrailingBytes(scan, scan.next);
     return {
       name: logFileName(number),
       number,
@@ -96,6 +101,7 @@ export function verifyFile(
       synced,
       footer,
       trailingBytes,
+      tail,
       trailingBlocks: countTrailingBlocks(scan, scan.next),
     };
   });

@@ -26,12 +26,12 @@ export interface FolderReport {
  * Verifies every file of a log. Throws `InputError` if the folder holds none. A running node may
  * append to or replace files during the scan, so damage is reported only if it persists.
  */
-export function inspectFolder(device: Device, folder: string): FolderReport {
+export function inspectFolder(device: Device, folder: string, bootId?: string): FolderReport {
   const intact = new Map<number, FileReport>();
   for (let tries = 1; ; tries++) {
     const { manifest, problem: manifestProblem } = readOrRebuildManifest(device, folder);
     const files = manifest.files.map((file) => {
-      return intact.get(file.number) ?? verifyListedFile(device, folder, file, manifest);
+      return intact.get(file.number) ?? verifyListedFile(device, folder, file, manifest, bootId);
     });
     const isDamaged = files.some(({ condition }) => condition === 'damaged');
     if (!isDamaged || tries === MAX_ATTEMPTS) {

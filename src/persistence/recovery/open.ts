@@ -17,6 +17,7 @@ import type { Manifest, ManifestFile } from '../format/manifest.js';
 import {
   emptyManifest,
   findOrphanFiles,
+  isSameBoot,
   readManifest,
   replaceManifest,
 } from '../format/manifest.js';
@@ -112,11 +113,11 @@ export function openLockedFolder(
   let manifest =
     known ?? (isOutOfSpace ? emptyManifest(random) : createManifest(device, random, folder));
   const found = manifest.files.map((file) => checkHeader(device, folder, file, manifest));
-  const tail = verifyTail(device, folder, manifest);
+  const tail = verifyTail(device, folder, manifest, bootId);
   if (tail !== undefined) {
     const { number, end, footer } = tail;
     manifest = { ...manifest, files: [...manifest.files.slice(0, -1), { number, end, footer }] };
-    if (manifest.boot !== undefined && manifest.boot !== bootId)
+    if (mayHaveLostTail(manifest, tail, bootId))
       manifest = { ...manifest, loss: manifest.loss ?? 'tail' };
     write(() => truncateTail(device, folder, manifest, tail));
   }
@@ -197,13 +198,26 @@ function checkHeader(
  * Scans the last file unless the manifest records its end. A footer does not prove that the earlier
  * blocks are present or durable: the final sync may have failed or been cut off by a power loss.
  */
-function verifyTail(device: Device, folder: string, manifest: Manifest): FileReport | undefined {
+function verifyTail(
+  device: Device,
+  folder: string,
+  manifest: Manifest,
+  bootId: string | undefined,
+): FileReport | undefined {
   const last = manifest.files.at(-1);
   if (last === undefined || last.end !== undefined) return undefined;
-  const report = verifyFile(device, folder, last, true);
+  const report = verifyFile(device, folder, last, true, isSameBoot(manifest, bootId));
   if (report.condition !== 'damaged') return report;
   const { name: file, end: offset, problem: reason } = report;
   throw new LogDamageError({ folder, file, offset, reason });
+}
+
+/**
+ * Whether acknowledged writes may be missing from the end of the log. Invalid bytes there may be
+ * damage as well as a torn write. So may zeros, unless the file was preallocated.
+ */
+function mayHaveLostTail({ boot }: Manifest, { tail }: FileReport, bootId?: string): boolean {
+  return tail === 'invalid' || (boot !== undefined && (boot !== bootId || tail === 'zeros'));
 }
 
 /** Truncates the file to its valid prefix, syncs it, and saves the manifest with its end. */

@@ -132,8 +132,9 @@ class GroupCommitLoop {
       deps.notify(event);
     };
     store.expectLocations(locator !== undefined);
+    const ofStore = { feeds, setReadOnly, durableDatabases: () => store.durableDatabases };
     this.#writer = new WalWriter(
-      { ...options, ...deps, feeds, walState, locator, positions, setReadOnly, notify },
+      { ...options, ...deps, ...ofStore, walState, locator, positions, notify },
       manifest,
     );
   }

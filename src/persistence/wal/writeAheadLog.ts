@@ -92,6 +92,8 @@ export interface WalWriterDeps extends Pick<Runtime, 'clock' | 'random'> {
   readonly positions?: PositionTable | undefined;
   /** Changes when the machine restarts, and so loses the writes that were not synced. */
   readonly bootId?: string | undefined;
+  /** The mask of the durable databases, which can change at run time. */
+  readonly durableDatabases?: (() => number) | undefined;
 }
 
 const outOfSpaceError = (reason: string) => Object.assign(new Error(reason), { code: 'ENOSPC' });
@@ -150,9 +152,9 @@ export class WalWriter {
     // Recovery reads the positions from the last listed file alone.
     file.flush();
     file.sync();
-    const { loss: _, boot: __, ...rest } = this.#manifest;
+    const { loss: _, boot: __, syncedBoot: ___, ...rest } = this.#manifest;
     const files = [...rest.files, { number: file.number }];
-    const manifest = { ...rest, files, ...this.#bootField() };
+    const manifest = { ...rest, files, ...this.#bootField(), durable: this.#durableField() };
     replaceManifest(device, folder, manifest);
     this.#manifest = manifest;
     this.#next = undefined;
@@ -162,15 +164,24 @@ export class WalWriter {
     return file;
   }
 
-  #bootField(): Pick<Manifest, 'boot'> {
+  #bootField(): Pick<Manifest, 'boot' | 'syncedBoot'> {
     const { walState, bootId } = this.#deps;
-    return walState.fsync === 'always' || bootId === undefined ? {} : { boot: bootId };
+    return walState.fsync === 'always' ? { syncedBoot: bootId } : { boot: bootId };
   }
 
-  /** The policy can cease to be `always` at any time. This precedes the first reply after that. */
-  #recordBoot(): void {
-    if (this.#manifest.boot !== undefined || this.#bootField().boot === undefined) return;
-    const manifest = { ...this.#manifest, ...this.#bootField() };
+  #durableField(): number | undefined {
+    return this.#deps.durableDatabases?.() || undefined;
+  }
+
+  /**
+   * At any time, the policy can cease to be `always`, and a database can become durable. This
+   * precedes the first reply after that.
+   */
+  #recordSettings(): void {
+    const boot = this.#manifest.boot ?? this.#bootField().boot;
+    const durable = this.#durableField();
+    if (boot === this.#manifest.boot && durable === this.#manifest.durable) return;
+    const manifest = { ...this.#manifest, boot, durable };
     replaceManifest(this.#deps.device, this.#deps.folder, manifest);
     this.#manifest = manifest;
   }
@@ -233,7 +244,7 @@ export class WalWriter {
     // Data left over from an earlier commit must be written first.
     this.#resumePending();
     invariant(!this.#rotating, 'a rotation ends before the next commit begins');
-    this.#recordBoot();
+    this.#recordSettings();
     const commit = walState.beginCommit();
     walState.add('commits', 1);
     this.#allPublished = true;

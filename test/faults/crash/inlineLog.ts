@@ -45,6 +45,7 @@ export class InlineLog {
         existingBytes: 0,
         positions: options.positions,
         bootId: options.bootId,
+        durableDatabases: () => rig.store.durableDatabases,
         setReadOnly: (status) => rig.store.rejectWrites(status),
         notify: () => undefined,
       },

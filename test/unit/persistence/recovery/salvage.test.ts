@@ -64,6 +64,7 @@ test('replaces a damaged file with its valid blocks', () => {
       problem: 'block checksum mismatch',
       into: '0000000004.orlop',
       keptRecords: 2,
+      droppedRecords: 0,
       lostBytes: 96,
       keptAs: '0000000002.orlop.damaged',
     },
