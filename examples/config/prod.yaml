@@ -23,9 +23,9 @@ port: 7700
 # resp-port: 6379
 # resp-cluster-port: 6380
 
-# In a cluster, an MSET or a transaction on several slots runs slot by slot (split), or gets
-# CROSSSLOT (refuse).
-resp-cross-slot: split
+# In a cluster, an MSET or a transaction of plain writes and expiries may span slots, and runs slot
+# by slot (writes). So may any transaction, without isolation (split), or none of them (refuse).
+resp-cross-slot: writes
 
 # Reads on that port use the master's copy, or one on this node or in its zone (local).
 resp-reads: master

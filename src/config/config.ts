@@ -25,7 +25,7 @@ export type LogLevel = (typeof LOG_LEVELS)[number];
 export const LOG_FORMATS = ['auto', 'json', 'text'] as const;
 export type LogFormat = (typeof LOG_FORMATS)[number];
 
-export const CROSS_SLOT_POLICIES = ['split', 'refuse'] as const;
+export const CROSS_SLOT_POLICIES = ['writes', 'split', 'refuse'] as const;
 
 /** `native` serves WebSockets with uWebSockets.js, `portable` with `ws`; `auto` prefers native. */
 export const LISTENERS = ['auto', 'native', 'portable'] as const;

@@ -76,8 +76,8 @@ const network = {
   'resp-port': protocolPort('the Redis protocol'),
   'resp-cluster-port': protocolPort('redirecting Redis Cluster clients'),
   'resp-cross-slot': setting(choiceField(CROSS_SLOT_POLICIES), 'policy', {
-    defaultValue: 'split',
-    help: 'for an MSET or a transaction on several slots of a cluster: split, or refuse',
+    defaultValue: 'writes',
+    help: 'which transactions and MSETs may span slots: plain writes, all (split) or none (refuse)',
     isDynamic: true,
   }),
   'resp-reads': setting(choiceField(READ_POLICIES), 'copy', {

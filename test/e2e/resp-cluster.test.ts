@@ -88,14 +88,15 @@ describe.each([0, 1, 2] as const)('through node %i', (n) => {
   it('a batch on the keys of all nodes keeps its place in a pipeline', async () => {
     const mset = `MSET ${KEYS.map((key, at) => `${key} ${at}`).join(' ')}`;
     const [first, last] = [KEYS[0], KEYS.at(-1)];
-    const batch = ['MULTI', `INCR ${last}`, 'PING', `MGET ${last} none ${first}`, `DEL ${first}`];
+    const batch = ['MULTI', `EXPIRE ${last} 600`, 'PING', `DEL none ${first}`];
     const exists = `EXISTS ${KEYS.join(' ')}`;
     const replies = await send(plain[n], `SET ${first} old`, mset, ...batch, 'EXEC', exists);
-    expect(replies.slice(-2)).toEqual(['*4 :200 +PONG *3 $3 200 $-1 $1 0 :1', ':199']);
+    expect(replies.slice(-2)).toEqual(['*3 :1 +PONG :1', ':199']);
   });
 
   it.each([
     ['PING', 'RENAME {t}c {u}c', /^-CROSSSLOT/],
+    ['PING', 'INCR {u}c', /^-CROSSSLOT/],
     ['WATCH {u}c', 'PING', /^-CROSSSLOT/],
     ['WATCH {t}c {u}c', 'PING', /^-EXECABORT/],
   ])('nothing runs across slots: %s, MULTI, %s', async (before, queued, refusal) => {

@@ -38,9 +38,9 @@ export interface CheckReport {
 /** Sent by an import or by resharding. */
 const NOT_FROM_APPLICATIONS = new Set(['asking', 'restore-asking']);
 
-/** In a cluster, these fail with keys of several slots. The source counts only the calls. */
+/** In a cluster, these can fail with keys of several slots. The source counts only the calls. */
 const NEEDS_ONE_SLOT = new Set(
-  `eval evalsha eval_ro evalsha_ro watch rename renamenx copy msetnx bitop pfmerge rpoplpush
+  `eval evalsha eval_ro evalsha_ro multi watch rename renamenx copy msetnx bitop pfmerge rpoplpush
   brpoplpush lmove blmove smove sdiff sinter sunion sdiffstore sinterstore sunionstore zdiff zinter
   zunion zdiffstore zinterstore zunionstore zrangestore`.split(/\s+/),
 );

@@ -1,7 +1,9 @@
 /**
- * Runs a batch whose keys are in several slots: an MGET, MSET, DEL or EXISTS, or a transaction
- * without WATCH. Libraries send these to save round trips, and a plain client cannot know that it
- * has a cluster. The core splits most single commands by node instead (`forwardedCommands.ts`).
+ * Runs a batch whose keys are in several slots: an MGET, MSET, DEL or EXISTS, or a transaction of
+ * blind writes and expiries. Libraries send these to save round trips, and a plain client cannot
+ * know that it has a cluster. Any other transaction may rely on its isolation, so it is split only
+ * with `--resp-cross-slot split`. The core splits most single commands by node instead
+ * (`forwardedCommands.ts`).
  *
  *   commands ─▶ pieces, each in one slot ─▶ one CALL for each slot ─▶ the replies, in order
  *
@@ -28,7 +30,7 @@ import type { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUS } from '../../protocol/status.js';
 import { ClientPrincipal } from '../../security/clientPrincipal.js';
 import type { Member } from '../../topology/topology.js';
-import { arityError } from '../engine/redisCommand.js';
+import { arityError, isBlind } from '../engine/redisCommand.js';
 import { authorizeKey, takeRate } from './authorization.js';
 import type { ConnectionState } from './connectionState.js';
 import { mayHaveRun, statusErrorText } from './errorReplies.js';
@@ -339,16 +341,28 @@ class SplitBatch {
   }
 }
 
+const EXPIRIES = new Set(['expire', 'pexpire', 'expireat', 'pexpireat', 'persist']);
+
+/** Whether a command is one of those with which Django, Rails and Laravel store a batch. */
+function isBatchWrite(source: KeyedCommand): boolean {
+  const { command } = source;
+  if (!command.mayBeBlind) return EXPIRIES.has(command.name);
+  // MSET and DEL have no options, so their many arguments need not be decoded.
+  return JOINS.has(command.name) || isBlind(command, source.args);
+}
+
 /** Whether the command `name`, which is one of `commands` or `exec`, runs slot by slot. */
 export function isSplit(
   client: ConnectionState,
   name: string,
-  commands: readonly Routed[],
+  commands: readonly KeyedCommand[],
 ): boolean {
   if (!spansSlots(client, commands)) return false;
   if (name !== 'exec' && name !== 'mset') return JOINS.has(name);
   // These lose their atomicity. A cluster client splits its own.
-  return client.host.thread.limits.respCrossSlot !== 'refuse' && client.redirect === undefined;
+  const policy = client.host.thread.limits.respCrossSlot;
+  if (policy === 'refuse' || client.redirect !== undefined) return false;
+  return policy === 'split' || commands.every(isBatchWrite);
 }
 
 /**

@@ -12,8 +12,12 @@ values = {f"user:{n}": str(n) for n in range(100)}
 assert (second.mget_nonatomic if is_cluster else second.mget)(list(values)) == [*values.values()]
 assert set(second.scan_iter("user:*")) == set(values)
 
-# A pipeline of the plain client is a transaction.
+# A pipeline of the plain client is a transaction by default. One of plain writes may span slots.
 pipeline = first.pipeline()
+for key, value in values.items():
+    pipeline.set(key, value).expire(key, 600)
+assert pipeline.execute() == [True] * 200
+pipeline = first.pipeline(transaction=False)
 for key in values:
     pipeline.incr(key).expire(key, 600)
 assert pipeline.execute() == [reply for n in range(100) for reply in (n + 1, True)]

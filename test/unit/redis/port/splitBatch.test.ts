@@ -9,6 +9,7 @@ import { replayLine, seed } from '../../../support/seed.js';
 import { connect, newNode, type Options, withoutDirectAccess } from './support/localNode.js';
 
 const PARTIAL = /^-ERR the batch may have run in part; a slot failed with: /;
+const SPLIT_ALL: Options = { limits: { respCrossSlot: 'split' } };
 
 const transaction = (...commands: string[]): string[] => ['MULTI', ...commands, 'EXEC'];
 const msetOf = (count: number): string =>
@@ -35,9 +36,26 @@ it('gives the replies of a single node to random pipelines of batches', async ()
   ]);
   const commands = batches.flat();
   const single = await connect(newNode(), { hasPeers: false });
-  const split = await connect(newNode());
+  const split = await connect(newNode(), SPLIT_ALL);
   const replay = replayLine('test/unit/redis/port/splitBatch.test.ts');
   expect(await split(...commands), replay).toEqual(await single(...commands));
+});
+
+it('splits a transaction of blind writes and expiries by default', async () => {
+  const send = await connect(newNode());
+  const writes = ['MSET a 1 b 2', 'SET c 3 ex 60', 'SETEX d 60 4', 'PEXPIRE a 60000', 'UNLINK b e'];
+  expect((await send(...transaction(...writes))).at(-1)).toBe('*5 +OK +OK +OK :1 :1');
+});
+
+it.each([
+  ...['GET b', 'MGET a b', 'EXISTS b', 'INCR b', 'RPUSH b x', 'HSET b f 1', 'GETDEL b'],
+  ...['SET b 1 NX', 'SET b 1 EX 60 GET', 'DELEX b IFEQ 1', 'EVAL return 1 b'],
+])('refuses a transaction on two slots with %s by default', async (command) => {
+  const send = await connect(newNode());
+  expect((await send(...transaction('SET a 1', command), 'EXISTS a b')).slice(-2)).toEqual([
+    expect.stringMatching(/^-CROSSSLOT .* hash tag, .* --unsharded-databases$/),
+    ':0',
+  ]);
 });
 
 it('stores thousands of slots before the next command starts', async () => {
@@ -46,7 +64,7 @@ it('stores thousands of slots before the next command starts', async () => {
 });
 
 it('runs the other slots if one fails, and does not invite a retry', async () => {
-  const send = await connect(newNode());
+  const send = await connect(newNode(), SPLIT_ALL);
   expect(await send('MSET BUSY 1 a 1', 'GET a')).toEqual([expect.stringMatching(PARTIAL), '$1 1']);
   const replies = await send(...transaction('INCR a', 'INCR UNAVAILABLE', 'DEL b BUSY', 'INCR a'));
   expect(replies.at(-1)).toMatch(/^\*4 :2 -ERR the batch .* CLUSTERDOWN .* -ERR the batch .* :3$/);
@@ -68,7 +86,7 @@ it.each([
   ['UNAVAILABLE', /^-CLUSTERDOWN/],
   ['OUTCOME_UNKNOWN', /^-/],
 ])('fails a transaction of reads as a whole if one slot is %s', async (key, error) => {
-  const send = await connect(newNode());
+  const send = await connect(newNode(), SPLIT_ALL);
   for (const read of [`MGET a ${key}`, `PTTL ${key}`, `EXISTS ${key} b`]) {
     const reply = (await send(...transaction('PTTL a', read, 'GET b'))).at(-1);
     expect(reply).toMatch(error);
@@ -92,7 +110,7 @@ const REPEATED = /^-(TRYAGAIN|CLUSTERDOWN|READONLY|LOADING|MASTERDOWN|NOREPLICAS
 it.each(['OUTCOME_UNKNOWN', 'DISK_FULL', 'DISK_FAILED', 'INTERNAL'])(
   'gives no error that go-redis 9.22 or node-redis 6.4 repeat for a write that ends with %s',
   async (status) => {
-    const send = await connect(withoutDirectAccess(newNode()));
+    const send = await connect(withoutDirectAccess(newNode()), SPLIT_ALL);
     for (const commands of [
       [`INCR ${status}`],
       [`EVAL return 1 ${status}`],
@@ -109,7 +127,7 @@ it.each(['OUTCOME_UNKNOWN', 'DISK_FULL', 'DISK_FAILED', 'INTERNAL'])(
 
 // go-redis 9.22 repeats a whole transaction if its first command has such an error.
 it('gives no such error for a server command of a transaction whose writes have run', async () => {
-  const send = await connect(newNode());
+  const send = await connect(newNode(), SPLIT_ALL);
   const replies = await send(...transaction('PUBLISH BUSY x', 'INCR a'));
   expect(replies.at(-1)).toMatch(/^\*2 -ERR .*: TRYAGAIN .* :1$/);
 });
@@ -169,7 +187,7 @@ it('counts the commands of a batch against the rate limit, not its slots', async
   const principal = await principalWith(ALL, {
     users: { ann: { 'requests-per-second': 1, burst: 3 } },
   });
-  const send = await connect(newNode(), { principal });
+  const send = await connect(newNode(), { ...SPLIT_ALL, principal });
   const replies = await send(msetOf(300), ...transaction('MGET k0 k299', 'GET k1'), 'GET k1');
   expect([replies[0], ...replies.slice(-2)]).toEqual([
     '+OK',
