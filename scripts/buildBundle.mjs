@@ -20,6 +20,7 @@ const PROGRAMS = {
   log: 'workers/log.ts',
   job: 'workers/job.ts',
   bench: 'workers/bench.ts',
+  watchdog: 'workers/watchdog.ts',
 };
 
 /** The pure JavaScript packages that every node loads. They bring their own dependencies. */

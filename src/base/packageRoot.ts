@@ -37,7 +37,7 @@ export function packageFile(...parts: string[]): string {
   return join(packageRoot(), ...parts);
 }
 
-/** The file that the command or a kind of thread runs; see `scripts/buildBundle.mjs`. */
-export function bundleEntry(name: 'command' | 'io' | 'log' | 'job' | 'bench'): string {
+/** The file that the command, its watchdog or a thread runs; see `scripts/buildBundle.mjs`. */
+export function bundleEntry(name: 'command' | 'io' | 'log' | 'job' | 'bench' | 'watchdog'): string {
   return packageFile('build', 'bundle', `${name}.js`);
 }

@@ -1,16 +1,31 @@
 /**
  * A program in a process group of its own, so that a signal also reaches the processes that it has
  * started, and a signal from the terminal reaches them only once, through this process.
+ *
+ * A SIGKILL for this process or its group would leave the program running. So a *watchdog*, in a
+ * third group, ends it then (`workers/watchdog.ts`). On Windows, Node's job object does that.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { constants } from 'node:os';
-import { systemClock } from '../base/clock.js';
-import { sleep, systemTimers } from '../base/timers.js';
+import { ignore } from '../base/ignore.js';
+import { bundleEntry } from '../base/packageRoot.js';
+import { HAS_GROUPS, signalGroup, terminateTree } from './processTree.js';
 
 const FORWARDED = ['SIGHUP', 'SIGINT', 'SIGQUIT', 'SIGTERM', 'SIGUSR1', 'SIGUSR2'] as const;
-const HAS_GROUPS = process.platform !== 'win32';
-const POLL_MS = 10;
+
+/** Rejects if it cannot be started. `graceMs` is the program's time from SIGTERM to SIGKILL. */
+export async function startWatchdog(graceMs: number): Promise<ChildProcess | undefined> {
+  if (!HAS_GROUPS) return undefined;
+  const watchdog = spawn(process.execPath, [bundleEntry('watchdog'), String(graceMs)], {
+    env: { ...process.env, NODE_OPTIONS: '' },
+    stdio: ['pipe', 'ignore', 'ignore'],
+    detached: true,
+  });
+  await once(watchdog, 'spawn');
+  watchdog.stdin.on('error', ignore);
+  return watchdog;
+}
 
 export class ProcessGroup {
   /**
@@ -18,38 +33,35 @@ export class ProcessGroup {
    * ended it. Rejects if it cannot be started.
    */
   readonly exited: Promise<number>;
-  readonly #child: ChildProcess;
+  readonly #pid: number | undefined;
 
-  /** The program shares this process's standard streams, and gets its signals until it exits. */
-  constructor([file = '', ...args]: readonly string[], env: NodeJS.ProcessEnv) {
+  /**
+   * The program shares this process's standard streams, and gets its signals until it exits. Kill
+   * the watchdog once the program needs no more supervision.
+   */
+  constructor(
+    [file = '', ...args]: readonly string[],
+    env: NodeJS.ProcessEnv,
+    watchdog: ChildProcess | undefined,
+  ) {
     // Ctrl-Z is ignored: it would suspend this process, and leave the program unsupervised.
     const signals = [...FORWARDED, 'SIGTSTP'] as const;
-    const forward = (signal: NodeJS.Signals): unknown => signal === 'SIGTSTP' || this.#kill(signal);
+    const forward = (signal: NodeJS.Signals): void => {
+      if (signal !== 'SIGTSTP' && this.#pid !== undefined) signalGroup(this.#pid, signal);
+    };
     for (const signal of signals) process.on(signal, forward);
-    this.#child = spawn(file, args, { env, stdio: 'inherit', detached: HAS_GROUPS });
-    this.exited = once(this.#child, 'exit')
+    const child = spawn(file, args, { env, stdio: 'inherit', detached: HAS_GROUPS });
+    this.#pid = child.pid;
+    if (child.pid !== undefined) watchdog?.stdin?.write(String(child.pid));
+    this.exited = once(child, 'exit')
       .then(([code, signal]) => code ?? 128 + constants.signals[signal as NodeJS.Signals])
       .finally(() => {
         for (const signal of signals) process.off(signal, forward);
       });
   }
 
-  /** Returns false if no process of the group is left. */
-  #kill(signal: NodeJS.Signals | 0): boolean {
-    try {
-      const { pid } = this.#child;
-      return pid !== undefined && process.kill(HAS_GROUPS ? -pid : pid, signal);
-    } catch {
-      return false;
-    }
-  }
-
-  /** Sends SIGTERM to the group, and SIGKILL to the processes that are left after `graceMs`. */
+  /** See `terminateTree`. */
   async terminate(graceMs: number): Promise<void> {
-    const deadlineMs = systemClock.monotonicMs() + graceMs;
-    this.#kill('SIGTERM');
-    while (this.#kill(0) && systemClock.monotonicMs() + POLL_MS < deadlineMs)
-      await sleep(systemTimers, POLL_MS);
-    this.#kill('SIGKILL');
+    if (this.#pid !== undefined) await terminateTree(this.#pid, graceMs);
   }
 }

@@ -1,4 +1,5 @@
 /** `orlop lock`: runs a program while it holds a lock. */
+import type { ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { parseDurationWithUnit } from '../../base/durations.js';
 import { codeOf, InputError, messageOf } from '../../base/errors.js';
@@ -6,7 +7,7 @@ import type { Lock } from '../../client/lock.js';
 import { OrlopError } from '../../protocol/errors.js';
 import { addConnectionFlags, type ConnectionFlags } from '../connectionFlags.js';
 import type { CliCommand, Shell } from '../context.js';
-import { ProcessGroup } from '../processGroup.js';
+import { ProcessGroup, startWatchdog } from '../processGroup.js';
 import { withClient } from '../withClient.js';
 
 interface LockFlags extends ConnectionFlags {
@@ -21,7 +22,8 @@ Examples:
   orlop lock export --ttl 1m -- sh -c 'export-data --fence "$ORLOP_LOCK_TOKEN"'
 
 The program gets the fencing token in ORLOP_LOCK_TOKEN, and its exit code is passed on. If the
-lock is lost, the program gets SIGTERM, then SIGKILL, and the exit code is 76.`;
+lock is lost, the program gets SIGTERM, then SIGKILL, and the exit code is 76. The same signals
+end the program and its descendants if this command is killed.`;
 
 /** The lock's signal aborts a tenth of the lease before its end. The program gets half of that. */
 const GRACE_SHARE = 0.05;
@@ -29,7 +31,8 @@ const GRACE_SHARE = 0.05;
 /** Resolves to the program's exit code. Throws `LockLostError` once the program has been ended. */
 async function runHolding(
   lock: Lock,
-  ttlMs: number,
+  graceMs: number,
+  watchdog: ChildProcess | undefined,
   program: readonly string[],
   shell: Shell,
 ): Promise<number> {
@@ -38,7 +41,7 @@ async function runHolding(
   const env = { ...shell.environment, ORLOP_LOCK_TOKEN: String(lock.token) };
   let group: ProcessGroup;
   try {
-    group = new ProcessGroup(program, env);
+    group = new ProcessGroup(program, env, watchdog);
     await Promise.race([group.exited, aborted]);
   } catch (error) {
     const code = codeOf(error) === 'ENOENT' ? 'PROGRAM_NOT_FOUND' : 'PROGRAM_NOT_EXECUTABLE';
@@ -46,7 +49,7 @@ async function runHolding(
   }
   // Also if the program has exited: it may have outlived the lease while this process was paused.
   if (!lock.signal.aborted) return group.exited;
-  await group.terminate(GRACE_SHARE * ttlMs);
+  await group.terminate(graceMs);
   await group.exited;
   throw lock.signal.reason;
 }
@@ -60,9 +63,13 @@ async function lock(shell: Shell<LockFlags>, name: string, program: string[]): P
     const held = await client.lock(name, { ttl, wait });
     // From now on only the lease decides how long the program may run.
     keepReconnecting();
+    const graceMs = GRACE_SHARE * ttl;
+    let watchdog: ChildProcess | undefined;
     try {
-      shell.setExitCode(await runHolding(held, ttl, program, shell));
+      watchdog = await startWatchdog(graceMs);
+      shell.setExitCode(await runHolding(held, graceMs, watchdog, program, shell));
     } finally {
+      watchdog?.kill('SIGKILL');
       // A lost lock is gone or about to expire, and the cluster may be unreachable.
       if (!held.signal.aborted) await held.release();
     }
