@@ -34,6 +34,7 @@ import {
   checkLockTtl,
   DEFAULT_LOCK_TTL_MS,
   LABEL_END,
+  LOCK_GRACE_MS,
   type LockRequestOptions,
   lockRequest,
   MAX_HOLD_MS,
@@ -183,15 +184,14 @@ export class Lock {
 
   #onRenewed(sentMs: number): void {
     const { ttlMs, deps } = this.#lease;
-    const after = (share: number, task: () => void): Timer =>
-      deps.timers
-        .after(Math.max(0, sentMs + share * ttlMs - deps.clock.monotonicMs()), task)
-        .unref();
+    const after = (delayMs: number, task: () => void): Timer =>
+      deps.timers.after(Math.max(0, sentMs + delayMs - deps.clock.monotonicMs()), task).unref();
     this.#abortAtMs = sentMs + ABORT_SHARE * ttlMs;
     for (const timer of this.#timers) timer.cancel();
     this.#timers = [
-      after(ABORT_SHARE, () => this.#expire()),
-      after(RENEW_SHARE, () => void this.#renew()),
+      after(ABORT_SHARE * ttlMs, () => this.#expire()),
+      // The holder of a long lease must learn within the grace period that a node has forgotten it.
+      after(RENEW_SHARE * Math.min(ttlMs, LOCK_GRACE_MS), () => void this.#renew()),
     ];
   }
 

@@ -23,6 +23,8 @@ export const LABEL_END = '/';
 export const MAX_HOLD_MS = 1_000;
 /** A waiter that has not asked for this long, or for the TTL of its lock, has gone. */
 export const WAITER_TTL_MS = 5_000;
+/** A node that may have forgotten locks grants none for this long (`leaseLedger.ts`). */
+export const LOCK_GRACE_MS = DEFAULT_LOCK_TTL_MS;
 
 export function checkLockTtl(ttlMs: number): number {
   if (ttlMs >= MIN_LOCK_TTL_MS && ttlMs <= MAX_LOCK_TTL_MS) return ttlMs;

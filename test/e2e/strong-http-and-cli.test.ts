@@ -1,10 +1,12 @@
 /** `/v1/strong/…`, `orlop strong`, `orlop lock` and the shard metrics, on one node. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { packageFile } from '../../src/base/packageRoot.js';
 import { type Client, connect } from '../../src/client/index.js';
+import { tempDir } from '../support/tempDir.js';
 import { orlop } from './support/cli.js';
+import { freePorts } from './support/ports.js';
 import { request } from './support/security.js';
 import { plainEnvironment, startServer, type TestServer } from './support/server.js';
 
@@ -307,6 +309,15 @@ describe('orlop lock', () => {
     expect(await closed).toMatchObject({ code: 76 });
   });
 
+  it('ends the program and its descendants when it is killed itself', async () => {
+    // `timeout` moves to a process group of its own, and `setsid` to a session.
+    const children = process.platform === 'linux' ? '(timeout 600 sleep 600 &); setsid' : '';
+    const script = `trap "" TERM; sleep 600 & ${children} sleep 600 & sleep 0.2; echo started; wait`;
+    const { child, closed } = await hold(lock('killed', '--ttl', '10s'), script);
+    child.kill('SIGKILL');
+    expect(await closed).toEqual({ code: null, output: 'started\n' });
+  });
+
   it('ends the program with SIGTERM when the only node is gone', async () => {
     const other = await startServer();
     const script = 'trap "echo terminated; exit 0" TERM; echo started; sleep 600 & wait';
@@ -322,4 +333,32 @@ describe('orlop lock', () => {
       expect(await run(lock('job', '--', path))).toMatchObject({ code: 126 });
     expect(await client.strong.get('job')).toBeUndefined();
   });
+});
+
+it('a node without a data directory grants no lock that its last process has granted', async () => {
+  const [port] = await freePorts(1);
+  const options = {
+    flags: ['--port', `${port}`, '--gossip-port', '0'],
+    environment: { XDG_STATE_HOME: tempDir() },
+  };
+  const first = await startServer(options);
+  const own = connect(first.url, { timeoutMs: 30_000 });
+  const terms = { ttl: '1h', wait: 0 };
+  const held = await own.lock('held', terms);
+  await own.lock('broken', terms);
+  await (await own.lock('released', terms)).release();
+  await first.stop('SIGKILL');
+  const second = await startServer(options);
+  const other = connect(second.url, { timeoutMs: 30_000 });
+  onTestFinished(async () => {
+    await Promise.all([own.close(), other.close()]);
+    await second.stop('SIGKILL');
+  });
+  for (const wait of [0, 100])
+    await expect(other.lock('held', { wait })).rejects.toMatchObject({ code: 'LOCK_TIMEOUT' });
+  await other.lock('released', terms);
+  await other.strong.del('broken');
+  await other.lock('broken', terms);
+  await held.release();
+  expect((await other.lock('held', { wait: '30s' })).token).toBeGreaterThan(held.token);
 });

@@ -15,6 +15,7 @@ import type { ClusterView } from '../../topology/view.js';
 import { ELECTION_TICKS, type Role } from '../consensus/raft/raft.js';
 import { initialState } from '../consensus/raft/types.js';
 import type { Forwarder } from '../transport/forwarder.js';
+import type { LeaseLedger } from './leaseLedger.js';
 import { type GroupView, nextConfiguration, nextLeader } from './membership.js';
 import { Replica } from './replica.js';
 import { inheritedState, isSelfContained, replay } from './savedReplicas.js';
@@ -29,6 +30,8 @@ export interface RaftGroupsDeps extends Runtime {
   /** For all other forwarded requests. */
   readonly dataForwarder: RaftGroupsDeps['forwarder'];
   readonly storage: RaftStorage;
+  /** Present if `storage` ends with the process, and clients can find the next one. */
+  readonly leases?: LeaseLedger | undefined;
   readonly log: Logger;
   /** The quota of all shards together. */
   readonly memoryBytes: number;

@@ -11,15 +11,29 @@ import { invariant } from '../../base/invariant.js';
 import type { Runtime } from '../../base/runtime.js';
 import { isWithinShare, Usage } from '../../base/sharedPool.js';
 import type { Timer } from '../../base/timers.js';
+import { MAX_LOCK_TTL_MS } from '../../protocol/lock.js';
 import { STATUS } from '../../protocol/status.js';
-import { FLAG_NO_VALUE, OP_DUMP_SHARD, OP_SCAN, RESPONSE_CURSOR } from '../../protocol/wire.js';
+import {
+  FLAG_IF_PRESENT,
+  FLAG_NO_VALUE,
+  FLAG_VERSION,
+  OP_DELETE,
+  OP_DUMP_SHARD,
+  OP_LOCK,
+  OP_SCAN,
+  OP_UNLOCK,
+  RESPONSE_CURSOR,
+} from '../../protocol/wire.js';
 import { type Envelope, Raft, type ReadState } from '../consensus/raft/raft.js';
 import type { Entry } from '../consensus/raft/types.js';
 import { NO_AUTHOR } from './authors.js';
+import type { LeaseLedger } from './leaseLedger.js';
 import type { Waiter } from './lockQueues.js';
 import { replay } from './savedReplicas.js';
 import { scanShard } from './scan.js';
 import {
+  lockOf,
+  type OnLease,
   type Outcome,
   StateMachine,
   TIME_BYTES,
@@ -37,6 +51,8 @@ export interface ReplicaDeps extends Runtime {
   readonly quotaBytes: number;
   readonly storage: RaftStorage;
   readonly transport: RaftTransport;
+  /** See `RaftGroupsDeps`. */
+  readonly leases?: LeaseLedger | undefined;
   /** See `RaftDeps`. */
   readonly retainedBytes?: number | undefined;
   /** Has `flush` called at the end of this tick. */
@@ -109,12 +125,23 @@ export class Replica {
     this.shard = shard;
     this.generation = generation;
     this.#cluster = cluster;
-    this.#machine = new StateMachine(generation, state.snapshot.data);
+    this.#machine = this.#createMachine(state.snapshot.data);
     this.#appliedIndex = state.snapshot.index;
     const serializeState = (): Uint8Array => this.#machine.serialize();
     this.raft = new Raft({ id, random, retainedBytes, serializeState }, state);
     // A response to the previous process must not confirm a read of this one.
     this.#readContext = random.below(2 ** 32) * 2 ** 20;
+  }
+
+  #createMachine(snapshot: Uint8Array): StateMachine {
+    const { leases, clock } = this.#deps;
+    const generation = Math.floor(this.generation);
+    const onLease: OnLease = (key, owner, wallMs, ttlMs) => {
+      // A TOUCH can take a lock's TTL away, but its holder counts on no more than the longest.
+      const endMs = ttlMs > 0 ? Math.ceil(clock.nowMs() + Math.min(ttlMs, MAX_LOCK_TTL_MS)) : 0;
+      leases?.record({ key, owner, generation, wallMs: Math.ceil(wallMs), endMs });
+    };
+    return new StateMachine(this.generation, snapshot, leases && onLease);
   }
 
   get machine(): Pick<StateMachine, 'keys' | 'bytes' | 'waiters'> {
@@ -154,6 +181,7 @@ export class Replica {
 
   /** Proposes a write, or rejects it for the quota. Requires `raft.canPropose` and room. */
   write(request: StrongRequest): void {
+    if (this.#withholds(request)) return;
     const { term } = this.raft;
     if (this.#backlog.term !== term) this.#backlog = { term, bytes: 0, growth: new Usage() };
     const growthBytes = this.#machine.growthOf(request.bytes);
@@ -168,6 +196,26 @@ export class Replica {
     this.#backlog.bytes += PROPOSAL_OVERHEAD_BYTES + request.bytes.length;
     this.#backlog.growth.add(request.author, growthBytes);
     request.mayBeApplied = true;
+  }
+
+  /**
+   * Treats a lock as taken if an earlier generation of the shard may have granted it. Its holder's
+   * UNLOCK and a DELETE end such a lease, as they would any other.
+   */
+  #withholds(request: StrongRequest): boolean {
+    const { leases } = this.#deps;
+    const { opcode, flags, bytes } = request;
+    const breaksLock = opcode === OP_DELETE && !(flags & FLAG_VERSION);
+    if (leases === undefined || !(request.isControl || breaksLock)) return false;
+    const lock = lockOf(bytes);
+    const generation = Math.floor(this.generation);
+    if (opcode !== OP_LOCK) {
+      leases.forget(lock.keyText, generation, opcode === OP_UNLOCK ? lock.owner : undefined);
+      return false;
+    }
+    if (flags & FLAG_IF_PRESENT || !leases.mayBeHeld(lock.keyText, generation)) return false;
+    request.isHeld = true;
+    return true;
   }
 
   #fitsQuota(author: number, growthBytes: number): boolean {
@@ -187,7 +235,11 @@ export class Replica {
     const command = new Uint8Array(this.#slab.buffer, this.#slabAt, size);
     const timeMs = this.#deps.clock.monotonicMs() + this.#clockOffsetMs();
     this.#slab.setFloat64(this.#slabAt, timeMs, true);
-    this.#slab.setFloat64(this.#slabAt + WALL_CLOCK_AT, Math.floor(this.#deps.clock.nowMs()), true);
+    const wallMs = Math.max(
+      Math.floor(this.#deps.clock.nowMs()),
+      this.#deps.leases?.minWallMs ?? 0,
+    );
+    this.#slab.setFloat64(this.#slabAt + WALL_CLOCK_AT, wallMs, true);
     this.#slabAt += size;
     command.set(request, TIME_BYTES);
     this.#deps.scheduleFlush(this);
@@ -271,7 +323,7 @@ export class Replica {
   }
 
   #install(index: number, data: Uint8Array): void {
-    this.#machine = new StateMachine(this.generation, data);
+    this.#machine = this.#createMachine(data);
     this.#appliedIndex = index;
     for (const proposed of [...this.#proposals.keys()])
       if (proposed <= index) this.#takeProposal(proposed)?.request.fail();

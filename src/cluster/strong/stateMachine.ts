@@ -92,6 +92,9 @@ export interface EndedWait {
   readonly outcome: Outcome;
 }
 
+/** Told of each grant and renewal of a lock, and with a `ttlMs` of 0 of its end. */
+export type OnLease = (key: string, owner: string, wallMs: number, ttlMs: number) => void;
+
 interface Step {
   readonly opcode: number;
   readonly flags: number;
@@ -185,6 +188,11 @@ export function timeOf(command: Uint8Array): number {
   return cursor.load(command, TIME_BYTES).timeMs;
 }
 
+/** The key of a request and, if it is a LOCK or an UNLOCK, its owner. */
+export function lockOf(request: Uint8Array): Pick<Operations, 'keyText' | 'owner'> {
+  return cursor.load(request, 0);
+}
+
 /** The size of the values in the response for an outcome. */
 export function valueBytesOf({ returned, branch }: Outcome): number {
   if (branch === undefined) return returned?.value.length ?? 0;
@@ -208,9 +216,11 @@ export class StateMachine {
   #wallMs: number;
   /** The log index of the command being applied. */
   #index = 0;
+  readonly #onLease: OnLease | undefined;
 
   /** Starts from a snapshot made by `serialize`, or from an empty one. */
-  constructor(generation: number, snapshot: Uint8Array) {
+  constructor(generation: number, snapshot: Uint8Array, onLease?: OnLease) {
+    this.#onLease = onLease;
     this.#wallMs = generation;
     if (snapshot.length === 0) return;
     const bytes = asBuffer(snapshot);
@@ -429,6 +439,8 @@ export class StateMachine {
     if (old !== undefined) this.usage.add(old.author, -bytesOf(old));
     if (item !== undefined) this.usage.add(item.author, bytesOf(item));
     if (old !== undefined) old.position.item = undefined;
+    if (item?.token) this.#onLease?.(key, item.value, this.#wallMs, item.expiryMs - this.#timeMs);
+    else if (old?.token) this.#onLease?.(key, old.value, this.#wallMs, 0);
     if (item !== undefined) {
       item.position.item = item;
       this.#items.set(key, item);

@@ -1,4 +1,5 @@
 /** Sets up the strong keyspace of a real node, which may be standalone, and shuts it down. */
+import { isLoopback } from '../../config/bindAddress.js';
 import type { Config } from '../../config/config.js';
 import { createBootstrap, initialTopology } from '../../topology/bootstrap.js';
 import { nodeOfRaftId } from '../../topology/shards.js';
@@ -7,12 +8,14 @@ import { ClusterView } from '../../topology/view.js';
 import { Forwarder } from '../transport/forwarder.js';
 import type { PeerCredentials } from '../transport/peerCredentials.js';
 import { type ConnectStrong, StrongKeyspace } from './keyspace.js';
+import { systemLeaseFiles } from './leaseFile.js';
+import { LeaseLedger } from './leaseLedger.js';
 import type { RaftGroups, RaftGroupsDeps } from './raftGroups.js';
 import { isSelfContained } from './savedReplicas.js';
 import { type FileStorage, type SavedReplica, volatileStorage } from './storage.js';
 
 export interface StrongServiceDeps
-  extends Omit<RaftGroupsDeps, 'storage' | 'memoryBytes' | 'forwarder'> {
+  extends Omit<RaftGroupsDeps, 'storage' | 'memoryBytes' | 'forwarder' | 'leases'> {
   /** Absent on a standalone node. */
   readonly credentials: PeerCredentials | undefined;
   /** While it returns true, no Raft message is sent, so that other nodes take over. */
@@ -70,6 +73,15 @@ function raftLinks(deps: StrongServiceDeps, credentials: PeerCredentials) {
   return { forwarder, stop };
 }
 
+/** A node on a random port has no predecessor: earlier holders know another address. */
+function leaseLedger({ config, storage, view, clock, log }: StrongServiceDeps) {
+  if (storage !== undefined || config.port === 0) return undefined;
+  const isExposed = !isLoopback(config.host);
+  const peerPorts = (): number[] => (isExposed ? [] : view.peers.map(({ port }) => port));
+  const files = systemLeaseFiles(config.port);
+  return new LeaseLedger({ clock, log, files, isExposed, peerPorts });
+}
+
 export class StrongService {
   readonly groups: RaftGroups;
   readonly connect: ConnectStrong;
@@ -86,6 +98,7 @@ export class StrongService {
       forwarder: () => (deps.isSilent() ? undefined : this.#links?.forwarder),
       view: config.cluster.gossipEnabled ? deps.view : standaloneView(deps),
       storage: storage ?? volatileStorage(),
+      leases: leaseLedger(deps),
       memoryBytes: config.strongMemoryBytes,
     });
     this.groups = this.#keyspace.groups;
