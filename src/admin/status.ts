@@ -371,7 +371,8 @@ function issuesOf(sources: StatusSources, availability: Availability | undefined
       ? []
       : [
           'a majority of the members is unreachable: the topology cannot be changed, and ' +
-            'edits of counters and collections may be refused',
+            'edits of counters and collections may be refused. Bring the missing members back ' +
+            'with their data or, if they are gone for good, run "orlop cluster recover"',
         ]),
     // A node that did not report may lead a shard or vote in it.
     ...(unresponsive.length > 0 ? [] : shardIssues(sources.shards ?? [])),

@@ -93,13 +93,13 @@ class CounterFixture {
 }
 
 it.each([
-  ['abc', 'was killed'],
-  ['abc', 'was paused'],
-  ['abc', 'was partitioned'],
-  ['ab', 'was killed'],
-  ['ab', 'was paused'],
-])("among %s, a master that %s continues from its successor's state", (ids, how) => {
-  const fixture = new CounterFixture(ids);
+  ['abc', 'was killed', 'refuse'],
+  ['abc', 'was paused', 'refuse'],
+  ['abc', 'was partitioned', 'refuse'],
+  ['ab', 'was killed', 'continue'],
+  ['ab', 'was paused', 'continue'],
+])("among %s, a master that %s continues from its successor's state (%s)", (ids, how, policy) => {
+  const fixture = new CounterFixture(ids, { 'on-lost-majority': policy });
   const recover = fixture.failMaster(how);
   expect(fixture.increment(ids.slice(1), OUTAGE_MS)).toBeGreaterThan(0);
   expect(fixture.takeLock('b')).toBe(STATUS.OK);

@@ -554,7 +554,8 @@ export class Dispatcher {
       const master = view.masterOf(key);
       if (!master || lacksMaster(view, progress, key) || !failover.mayRespond(master)) return 0;
     }
-    if (view.isInMinority && isCutOff(view)) return MINORITY_WAIT_MS;
+    const isSplit = view.isInMinority || (!view.hasMajority && view.isInSyncMemberDown);
+    if (isSplit && isCutOff(view)) return MINORITY_WAIT_MS;
     return waitsLikeRedis ? REDIS_WAIT_MS : Number.POSITIVE_INFINITY;
   }
 

@@ -49,7 +49,7 @@ export interface FailoverDeps
     'hasDeliveredTo' | 'knowsState' | 'canSucceed' | 'isReachedBy' | 'wait' | 'setOwnState'
   >;
   readonly links: Pick<LinkMonitor, 'reaches' | 'isBroken'>;
-  readonly lease: Pick<MasterLease, 'mayActAlone' | 'actsAlone' | 'wait'>;
+  readonly lease: Pick<MasterLease, 'mayActAlone' | 'actsAlone' | 'wait' | 'absentee'>;
   /** See `DurableReplication.hasCaughtUp`. */
   readonly hasDurableWrites?: () => boolean;
   readonly propose: (change: Change) => void;
@@ -175,6 +175,7 @@ export class Failover {
   #facts(): RoleFacts {
     const { view, progress, lease, handover, links, catchUpGate, hasDurableWrites } = this.#deps;
     const nowMs = this.#deps.clock.monotonicMs();
+    const { absentee } = lease;
     return {
       view,
       progress,
@@ -183,6 +184,7 @@ export class Failover {
       mayActAlone: lease.mayActAlone,
       actsAlone: lease.actsAlone,
       leaseWait: lease.wait,
+      absentee: absentee !== undefined && handover.knowsState(absentee) ? absentee : undefined,
       confirmationWait: handover.wait,
       hasEverCaughtUp: this.#hasEverCaughtUp,
       streamWait: this.#streamWait,

@@ -8,15 +8,19 @@
  * A successor starts once a majority knows of the holder's demotion and has no running grant to it
  * (`masterHandover.ts`). The two majorities intersect, so the lease has ended by then.
  *
- * One of two members cannot have a majority. So there, and with `--on-lost-majority continue`, a
- * node *acts alone*: it grants itself the lease, and *bypasses* the members that are missing. It
- * refuses them a lease until they have been demoted, because they lack its writes.
+ * With `--on-lost-majority continue`, a node without a majority *acts alone*: it grants itself the
+ * lease, and *bypasses* the members that are missing. It refuses them a lease until they have been
+ * demoted, because they lack its writes.
+ *
+ * One of two members has no majority either. It acts alone only if it knows that the other does not
+ * edit the same keys (`#isPassive`). Silence proves nothing, since a partition looks like a crash.
  */
 import * as field from '../../base/fieldCodec.js';
 import { tryDecode } from '../../base/fields.js';
 import type { Timer } from '../../base/timers.js';
 import { type ClusterConfig, FAILURE_TIMEOUT_MS } from '../../config/config.js';
 import type { MasterState } from '../../topology/masters.js';
+import { memberOf, type Topology } from '../../topology/topology.js';
 import type { LinkMonitor } from '../membership/linkMonitor.js';
 import type { NodeContext } from '../replication/nodeContext.js';
 import { RPC_TOPICS, type Rpc } from '../transport/rpc.js';
@@ -103,6 +107,9 @@ export class MasterLease {
   #unansweredTicks = 0;
   #stalledTicks = 0;
   #bypassed: readonly string[] = [];
+  /** The peers that announced their shutdown while this node had all their writes. */
+  #stopped: readonly string[] = [];
+  #absentee: string | undefined;
   #cluster: string | undefined;
   #wasSoleMember = false;
   #wasIsolated = false;
@@ -119,6 +126,10 @@ export class MasterLease {
     view.onTopology(() => this.renew());
     let down = view.down.length;
     view.onLiveness(() => {
+      const { mayBeStale } = deps.progress.replicaState;
+      this.#stopped = view.peerIds.filter((id) =>
+        view.isAlive(id) ? view.isStopping(id) && !mayBeStale : this.#stopped.includes(id),
+      );
       if (down === view.down.length) return;
       down = view.down.length;
       this.renew();
@@ -157,12 +168,23 @@ export class MasterLease {
     return peer === undefined ? { waitsFor: 'admission' } : { waitsFor: 'lease', peer };
   }
 
-  /** Whether this node goes on as a master without a majority. */
-  get mayActAlone(): boolean {
+  /**
+   * The other of two members, if it has been away and is not demoted yet. It lacks the blind writes
+   * of that time, so it gets no lease until it has caught up, as in a larger cluster.
+   */
+  get absentee(): string | undefined {
+    return this.#absentee;
+  }
+
+  get #prefersAvailability(): boolean {
     const { view, config } = this.#deps;
-    if (config.onLostMajority === 'continue' && !view.hasPrimaries) return true;
+    return config.onLostMajority === 'continue' && !view.hasPrimaries;
+  }
+
+  /** Whether this node, and so its peers too, can ever go on as a master without a majority. */
+  get mayActAlone(): boolean {
     // One of two members may, unless it is demoted: it then knows that the other has newer data.
-    return this.#voters.length === 2 && !view.isDemoted;
+    return this.#prefersAvailability || (this.#voters.length === 2 && !this.#deps.view.isDemoted);
   }
 
   get actsAlone(): boolean {
@@ -176,8 +198,26 @@ export class MasterLease {
     const { view, progress, hasLostState } = this.#deps;
     if (id === view.self) return false;
     const cannotSave = progress.isReadOnly(id, view.self) && !progress.replicaState.isReadOnly;
-    return !view.isAlive(id) || hasLostState(id) || cannotSave;
+    if (view.isAlive(id)) return hasLostState(id) || cannotSave;
+    return this.#prefersAvailability || this.#isPassive(id);
   };
+
+  /**
+   * Whether the other of two members, which is down, certainly edits none of the keys that this
+   * node would. Every topology needs both votes, so it is at most one version ahead. No single
+   * change reverses who is demoted or who owns the keys.
+   */
+  #isPassive(id: string): boolean {
+    const { view } = this.#deps;
+    // With primaries no member is bypassed, so each of the two keeps to its own keys.
+    if (view.hasPrimaries || !view.isInSync(id)) return true;
+    // A node that has not been confirmed since its start may lack the other's edits.
+    if (!view.hasRejoined) return false;
+    if (this.#stopped.includes(id) && !view.isStopping(view.self)) return true;
+    // A standby owns no keys, and neither does a node that is still joining.
+    const { target, previous = target } = view.topology as Topology;
+    return !memberOf(previous, id)?.weight && !!memberOf(target, view.self)?.weight;
+  }
 
   get #voters(): string[] {
     return this.#deps.view.topology?.target.members.map(({ id }) => id) ?? [];
@@ -205,6 +245,7 @@ export class MasterLease {
     if (this.#isStopped) return;
     if (view.topology?.cluster !== this.#cluster) this.#enterCluster();
     this.#updateBypassed();
+    this.#updateAbsentee();
     if (!this.#isEligible) {
       // A stopping node keeps the rest of its lease, so that its threads can serve until they learn
       // of its demotion. That is safe because this process will not be restored.
@@ -262,6 +303,14 @@ export class MasterLease {
     // away and is behind, so it stops bypassing them.
     const mayBeBehind = view.isDemoted || view.isMajority((id) => behind.includes(id));
     this.#bypassed = mayBeBehind ? [] : behind;
+  }
+
+  #updateAbsentee(): void {
+    const { view } = this.#deps;
+    const isPair = this.#voters.length === 2 && !view.hasPrimaries;
+    const isAhead = isPair && view.hasRejoined && !view.isDemoted;
+    const isAbsent = (id: string): boolean => id === this.#absentee || !view.isAlive(id);
+    this.#absentee = isAhead ? view.inSyncPeerIds.find(isAbsent) : undefined;
   }
 
   #startRound(): void {
@@ -329,7 +378,7 @@ export class MasterLease {
     if (topology?.cluster !== request.cluster || !view.isMember) return 'noVote';
     if (this.#bypassed.includes(id)) return 'bypassed';
     const isInSync = request.version > topology.version || view.isInSync(id);
-    if (request.timeMs === 0 || !isInSync) return 'refused';
+    if (request.timeMs === 0 || !isInSync || id === this.#absentee) return 'refused';
     // Requests can overtake each other, and a late one must not lower the grant's version.
     const version = Math.max(request.version, this.#grants.get(id)?.version ?? 0);
     const start = { monotonicMs: clock.monotonicMs(), unixMs: request.timeMs };

@@ -61,6 +61,8 @@ export interface RoleFacts extends Pick<NodeContext, 'view' | 'progress'> {
   readonly mayActAlone: boolean;
   readonly actsAlone: boolean;
   readonly leaseWait: Wait | undefined;
+  /** `MasterLease.absentee`, once that member has returned and reported its state. */
+  readonly absentee: string | undefined;
   /** The latest result of `confirmationWait`. */
   readonly confirmationWait: Wait | undefined;
   /** Whether this node has caught up at least once since it started. */
@@ -195,6 +197,8 @@ export function shouldStepDown(facts: RoleFacts): boolean {
   const isGone = (id: string): boolean =>
     id === view.self || !view.isAlive(id) || view.isStopping(id);
   if (isStopping && view.isMajority(isGone)) return false;
+  // The other of two members cannot demote this one later, and needs that to go on alone.
+  if (isStopping && view.peerIds.length === 1) return view.peerIds.every(canSucceed);
   return facts.ownGroups().every((owners) => owners.some(({ id }) => canSucceed(id)));
 }
 
@@ -216,9 +220,9 @@ export function servesUntilDemoted(facts: RoleFacts): boolean {
  */
 export function nextStep(facts: RoleFacts, steppingDownMs: number | undefined): Step {
   const { view } = facts;
-  const [bypassed] = view.bypassed;
-  if (bypassed !== undefined && !facts.actsAlone)
-    return { ...inSyncStep(facts), proposal: { id: bypassed, demoted: true } };
+  const [behind = facts.absentee] = view.bypassed;
+  if (behind !== undefined && !facts.actsAlone)
+    return { ...inSyncStep(facts), proposal: { id: behind, demoted: true } };
   if (steppingDownMs !== undefined) return stepDown(facts, steppingDownMs);
   if (!view.isDemoted) return inSyncStep(facts);
   return view.isMember ? rejoin(facts) : { phase: 'catchingUp', wait: { waitsFor: 'admission' } };

@@ -40,7 +40,7 @@ function start(
       wait: undefined,
       setOwnState() {},
     },
-    lease: { mayActAlone: false, actsAlone: false, wait: undefined },
+    lease: { mayActAlone: false, actsAlone: false, wait: undefined, absentee: undefined },
     links: WORKING_LINKS,
     propose: (change) => void proposals.push(change),
     minThreadVersion: () => known(view.topology?.version ?? 0),

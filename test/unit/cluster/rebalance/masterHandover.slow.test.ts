@@ -290,8 +290,17 @@ test('a restored master waits for all threads and writes of the previous one', (
 });
 
 describe('without a majority', () => {
-  test('the survivor of two takes over, and the other must catch up when it returns', () => {
+  test('neither of two members edits in a cut, and one catches up afterwards', () => {
     const cluster = new Cluster('ab');
+    cluster.cut('a', false);
+    cluster.node('b').view.setDown(['a']);
+    expect(cluster.run(3_000)).toEqual(['a', '']);
+    cluster.heal();
+    expect(cluster.run(3_000)).toEqual(['', 'b']);
+  });
+
+  test('with `continue`, the survivor of two takes over, and the other must catch up', () => {
+    const cluster = new Cluster('ab', 'continue');
     // As if it were frozen, `a` declares no member dead.
     cluster.cut('a', false);
     cluster.node('b').view.setDown(['a']);

@@ -49,6 +49,7 @@ function factsOf(situation: Situation): RoleFacts {
     isStopping: false,
     ownGroups: () => view.distinctHolders(),
     mayActAlone: false,
+    absentee: undefined,
     actsAlone: false,
     leaseWait: undefined,
     confirmationWait: undefined,
