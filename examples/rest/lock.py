@@ -57,11 +57,12 @@ class Lock:
             self._post("release")
 
     def _renew(self):
-        pause = self.ttl / 3
+        # A node that has lost its locks gives their holders 15 s to find out.
+        pause = interval = min(self.ttl, 15) / 3
         while not self._released.wait(pause) and self.held:
             try:
                 self._lease("renew")
-                pause = self.ttl / 3
+                pause = interval
             except TRANSIENT:
                 pause = RETRY_SECONDS
 

@@ -98,6 +98,19 @@ it('waiters get a lock in order of arrival, each in two entries', async () => {
   expect(script.order.join('')).toBe('pqrsp');
 });
 
+it('a shard that was reset grants no lock until the holder has found out', async () => {
+  const script = new Contention(1, 'abc');
+  await script.arrive('p');
+  const { generation = 0 } = script.topology.shards?.[0] ?? {};
+  const founder = script.node('a').view.instanceId;
+  script.change({ kind: 'resetShard', shard: 0, generation: generation + 1, founder });
+  await script.arrive('q');
+  await script.advance(10_000);
+  expect([script.order.join(''), script.locks.get('p')?.signal.aborted]).toEqual(['p', true]);
+  await script.advance(8_000);
+  expect(script.order.join('')).toBe('pq');
+});
+
 it('a grant that its waiter does not take ends soon, and one that it takes lasts', async () => {
   const script = new Contention(1, 'abc');
   await script.arrive('pqrs');

@@ -222,7 +222,9 @@ export class RaftGroups {
     this.#replicas = shards.map(({ generation }, shard) => {
       const known = isNewCluster ? undefined : old[shard];
       if (known?.generation === generation) return known;
-      return this.#createReplica(topology, shard, mayInherit);
+      const replica = this.#createReplica(topology, shard, mayInherit);
+      if (known !== undefined) replica.beginGrace();
+      return replica;
     });
     const replaced = old.filter((replica) => !this.#replicas.includes(replica));
     this.#setAside([...storage.recovered.values(), ...replaced.map(({ capture }) => capture())]);

@@ -11,7 +11,7 @@ import { invariant } from '../../base/invariant.js';
 import type { Runtime } from '../../base/runtime.js';
 import { isWithinShare, Usage } from '../../base/sharedPool.js';
 import type { Timer } from '../../base/timers.js';
-import { MAX_LOCK_TTL_MS } from '../../protocol/lock.js';
+import { LOCK_GRACE_MS, MAX_LOCK_TTL_MS } from '../../protocol/lock.js';
 import { STATUS } from '../../protocol/status.js';
 import {
   FLAG_IF_PRESENT,
@@ -117,6 +117,8 @@ export class Replica {
   #clockEntry: { readonly timer: Timer; readonly dueMs: number } | undefined;
   #slab = new DataView(new ArrayBuffer(0));
   #slabAt = 0;
+  /** The monotonic time until which it grants no lock. */
+  #graceEndMs = Number.NEGATIVE_INFINITY;
   #isStopped = false;
 
   constructor(deps: ReplicaDeps, { cluster, generation, id, state }: SavedReplica) {
@@ -135,13 +137,13 @@ export class Replica {
 
   #createMachine(snapshot: Uint8Array): StateMachine {
     const { leases, clock } = this.#deps;
-    const generation = Math.floor(this.generation);
+    const { generation } = this;
     const onLease: OnLease = (key, owner, wallMs, ttlMs) => {
       // A TOUCH can take a lock's TTL away, but its holder counts on no more than the longest.
       const endMs = ttlMs > 0 ? Math.ceil(clock.nowMs() + Math.min(ttlMs, MAX_LOCK_TTL_MS)) : 0;
-      leases?.record({ key, owner, generation, wallMs: Math.ceil(wallMs), endMs });
+      leases?.record({ key, owner, generation, wallMs, endMs });
     };
-    return new StateMachine(this.generation, snapshot, leases && onLease);
+    return new StateMachine(generation, snapshot, leases && onLease);
   }
 
   get machine(): Pick<StateMachine, 'keys' | 'bytes' | 'waiters'> {
@@ -198,24 +200,26 @@ export class Replica {
     request.mayBeApplied = true;
   }
 
-  /**
-   * Treats a lock as taken if an earlier generation of the shard may have granted it. Its holder's
-   * UNLOCK and a DELETE end such a lease, as they would any other.
-   */
+  /** Gives the holders of the locks that a reset of the shard has deleted the time to find out. */
+  beginGrace(): void {
+    this.#graceEndMs = this.#deps.clock.monotonicMs() + LOCK_GRACE_MS;
+  }
+
+  /** Treats a lock as taken if an earlier generation of the shard may have granted it. */
   #withholds(request: StrongRequest): boolean {
-    const { leases } = this.#deps;
+    const { leases, clock } = this.#deps;
     const { opcode, flags, bytes } = request;
-    const breaksLock = opcode === OP_DELETE && !(flags & FLAG_VERSION);
-    if (leases === undefined || !(request.isControl || breaksLock)) return false;
-    const lock = lockOf(bytes);
-    const generation = Math.floor(this.generation);
-    if (opcode !== OP_LOCK) {
-      leases.forget(lock.keyText, generation, opcode === OP_UNLOCK ? lock.owner : undefined);
-      return false;
-    }
-    if (flags & FLAG_IF_PRESENT || !leases.mayBeHeld(lock.keyText, generation)) return false;
-    request.isHeld = true;
-    return true;
+    const { generation } = this;
+    // Its holder's UNLOCK and a DELETE end such a lease, as they would any other.
+    if (opcode === OP_UNLOCK)
+      leases?.forget(lockOf(bytes).keyText, generation, lockOf(bytes).owner);
+    if (opcode === OP_DELETE && !(flags & FLAG_VERSION))
+      leases?.forget(lockOf(bytes).keyText, generation);
+    if (opcode !== OP_LOCK || flags & FLAG_IF_PRESENT) return false;
+    request.isHeld =
+      clock.monotonicMs() < this.#graceEndMs ||
+      leases?.mayBeHeld(lockOf(bytes).keyText, generation) === true;
+    return request.isHeld;
   }
 
   #fitsQuota(author: number, growthBytes: number): boolean {
