@@ -312,10 +312,10 @@ describe('orlop lock', () => {
   it('ends the program and its descendants when it is killed itself', async () => {
     // `timeout` moves to a process group of its own, and `setsid` to a session.
     const children = process.platform === 'linux' ? '(timeout 600 sleep 600 &); setsid' : '';
-    const script = `trap "" TERM; sleep 600 & ${children} sleep 600 & sleep 0.2; echo started; wait`;
+    const script = `trap "" TERM; sleep 600 & ${children} sleep 600 & sleep 0.2; echo up; wait`;
     const { child, closed } = await hold(lock('killed', '--ttl', '10s'), script);
     child.kill('SIGKILL');
-    expect(await closed).toEqual({ code: null, output: 'started\n' });
+    expect(await closed).toEqual({ code: null, output: 'up\n' });
   });
 
   it('ends the program with SIGTERM when the only node is gone', async () => {
