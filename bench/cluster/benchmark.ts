@@ -11,6 +11,8 @@ export const EVENTS = {
   stopped: 'one node stopped',
   killed: 'one node killed',
   rolling: 'rolling restart with data directories',
+  hinted: 'one node restarts, and has missed what its hints hold',
+  overflowed: 'one node restarts, and has missed more',
   'rolling-empty': 'rolling restart without them',
   restart: 'one node alone, orderly restart',
   crash: 'one node alone, kill -9 and restart',

@@ -3,7 +3,7 @@
  * hold no more than one node does, so each result is compared with the steady state of one node.
  *
  * A start takes seconds and so does filling the nodes, so the events share deployments. No load
- * runs during an event, since it would refill what was lost.
+ * runs during an event, since it would refill what was lost, except while a node is to miss writes.
  */
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -28,6 +28,11 @@ const WARM_READS = 500_000;
 /** Between events. It writes about as much as a node holds. */
 const REWARM_READS = 100_000;
 const COMPACTIONS = 3;
+/** The rounds of `REWARM_READS` that a stopped node misses. Each peer keeps 64 MiB of hints. */
+const MISSED_ROUNDS = [
+  ['hinted', 1],
+  ['overflowed', 8],
+] as const;
 const BASELINE = 'one node alone, steady';
 
 /** The hit ratios, in percent, of one server with one policy in one phase. */
@@ -86,7 +91,9 @@ class Series {
 
   async run(): Promise<void> {
     await this.#withNodes(1, true, (node, rewarm) => this.#runAlone(node, rewarm));
-    if (this.#wants('steady', 'stopped', 'killed', 'rolling', 'join', 'leave'))
+    if (
+      this.#wants('steady', 'stopped', 'killed', 'rolling', 'hinted', 'overflowed', 'join', 'leave')
+    )
       await this.#withNodes(3, true, (nodes, rewarm) => this.#runCluster(nodes, rewarm));
     // Without a data log there is no second phase.
     if (!this.#wants('rolling-empty') || this.phase === 'after') return;
@@ -114,6 +121,13 @@ class Series {
       await nodes.start(0);
       if (this.#wants('rolling')) for (const n of [1, 2]) await restart(nodes, n, 'SIGTERM');
       await this.#measure('rolling', nodes);
+      await rewarm();
+    }
+    for (const [event, rounds] of MISSED_ROUNDS.filter(([it]) => this.#wants(it))) {
+      await nodes.stop(0, 'SIGTERM');
+      for (let round = 0; round < rounds; round++) await rewarm();
+      await nodes.start(0);
+      await this.#measure(event, nodes);
       await rewarm();
     }
     if (this.#wants('killed')) {

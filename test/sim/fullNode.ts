@@ -9,6 +9,8 @@ import { recoveryReason } from '../../src/admin/readiness.js';
 import { statusDocument } from '../../src/admin/status.js';
 import type { Logger } from '../../src/base/logger.js';
 import { type ClusterNode, startServices } from '../../src/cluster/clusterNode.js';
+import type { RemoteReport } from '../../src/cluster/remote/remoteCluster.js';
+import { RemoteClusters, type ReplicationParts } from '../../src/cluster/remote/remoteClusters.js';
 import type { CheckpointStore, SavedCheckpoints } from '../../src/cluster/repair/checkpoints.js';
 import type { ClearBaseline, ClearBaselineStore } from '../../src/cluster/repair/clusterClear.js';
 import type { ShutdownMarker } from '../../src/cluster/repair/rejoin/recoveryGate.js';
@@ -166,6 +168,19 @@ function observedRunner({ onExecute }: FullNodeDeps): typeof RedisCallRunner {
   };
 }
 
+/** No run lasts long enough to separate two regions, so peers are not asked for their contacts. */
+function createRemotes({ config, files }: FullNodeDeps, parts: ReplicationParts): RemoteClusters {
+  const device = files?.hints?.device;
+  const { hintMemoryBytes = config.budget.hintBytes } = files ?? {};
+  const budget = { ...config.budget, hintBytes: hintMemoryBytes };
+  return new RemoteClusters({
+    ...parts,
+    device,
+    config: { ...config, budget },
+    fetchPeerContacts: () => Promise.resolve([]),
+  });
+}
+
 export class FullNode implements Process {
   readonly view = new ClusterView();
   readonly #deps: FullNodeDeps;
@@ -211,6 +226,7 @@ export class FullNode implements Process {
       sendLocal: (request, callback) => this.#thread.pipeline.callLocal(request, callback),
       ...(deps.limits && { limits: deps.limits }),
       ...deps.files,
+      createRemotes: config.cluster.remotes && ((parts) => createRemotes(deps, parts)),
       pipeline: () => this.#thread.pipeline,
       callLocalFrame: (frame, callback) => this.#thread.pipeline.callLocalFrame(frame, callback),
       shutdownMarker: volume,
@@ -446,6 +462,10 @@ export class FullNode implements Process {
   /** The keys of a database that are in the store, also the expired ones. */
   storedKeys(database: number): number {
     return this.#deps.volume.store.stats().databases[database]?.keys ?? 0;
+  }
+
+  get remoteReports(): RemoteReport[] {
+    return this.#replicator.remotes?.reports() ?? [];
   }
 
   get durableIssue(): string | undefined {

@@ -9,6 +9,7 @@ import type { Flags } from '../../src/config/layers.js';
 import { requestFrame } from '../../src/protocol/request.js';
 import { ResponseReader } from '../../src/protocol/responseReader.js';
 import { STATUS, statusName, statusOf } from '../../src/protocol/status.js';
+import type { GeometryOptions } from '../../src/store/geometry.js';
 import { membersOf } from '../../src/topology/topology.js';
 import type { ClusterView } from '../../src/topology/view.js';
 import { callRequest } from '../support/calls.js';
@@ -46,6 +47,13 @@ function replyOf(response: ResponseReader | undefined, commands: number): RespVa
 
 const keyOf = ({ database }: Queue, name: string) => storedKey(database, Buffer.from(name));
 
+/** The place of a cluster in a world that has several. */
+export interface Site {
+  readonly network: TcpNetwork;
+  /** The ids of its hosts. A host that is added later joins when it starts. */
+  readonly members: readonly string[];
+}
+
 export class SimulatedQueueCluster implements QueueCluster {
   readonly stepMs = 50;
   readonly lagMs = 3 * REPLICATION_DELAY_MAX_MS;
@@ -59,6 +67,8 @@ export class SimulatedQueueCluster implements QueueCluster {
   limits: OutboxLimits | undefined;
   /** If set, the nodes that start from now on keep this much of hints, in a file. */
   hintMemoryBytes: number | undefined;
+  /** For the nodes that start from now on. No setting gives a store of a few segments. */
+  storeSize: Pick<GeometryOptions, 'memoryBytes' | 'segmentBytes'> | undefined;
   /** Added to the delay of all replication links. */
   extraDelayMs = 0;
   /** Whether the cache evicts, which each owner does by itself. */
@@ -67,6 +77,7 @@ export class SimulatedQueueCluster implements QueueCluster {
   onTopology: (id: string) => void = ignore;
   readonly #world: World;
   readonly #network: TcpNetwork;
+  readonly #site: Site | undefined;
   readonly #flags: Flags;
   readonly #threads: number;
   readonly #running = new Map<string, Running>();
@@ -76,11 +87,12 @@ export class SimulatedQueueCluster implements QueueCluster {
   #latestView: ClusterView | undefined;
   #nextId = 0;
 
-  constructor(world: World, flags: Flags, threads: number) {
+  constructor(world: World, flags: Flags, threads: number, site?: Site) {
     this.#world = world;
-    this.#network = new TcpNetwork(world);
+    this.#network = site?.network ?? new TcpNetwork(world);
+    this.#site = site;
     this.#threads = threads;
-    const join = [...world.hosts.values()].map(addressOf).join(',');
+    const join = this.members.map((id) => addressOf(world.host(id))).join(',');
     this.#flags = { cluster: 'sim', join, 'data-dir': DATA_DIR, ...flags };
   }
 
@@ -89,7 +101,7 @@ export class SimulatedQueueCluster implements QueueCluster {
   }
 
   get members(): string[] {
-    return [...this.#world.hosts.keys()];
+    return [...(this.#site?.members ?? this.#world.hosts.keys())];
   }
 
   get listening(): string[] {
@@ -123,7 +135,7 @@ export class SimulatedQueueCluster implements QueueCluster {
   }
 
   #configOf(id: string, flags?: Flags): Config {
-    const base = simulatedConfig({ ...this.#flags, ...flags });
+    const base = { ...simulatedConfig({ ...this.#flags, ...flags }), ...this.storeSize };
     return { ...base, memoryBytes: base.memoryBytes * this.#world.host(id).profile.memoryFactor };
   }
 

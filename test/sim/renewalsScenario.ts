@@ -14,7 +14,7 @@ import type { Command, Queue } from '../support/queue/transactions.js';
 import type { RespValue } from '../support/respClient.js';
 import type { KeyState } from './dataNode.js';
 import { SimulatedQueueCluster } from './queueCluster.js';
-import type { Report } from './report.js';
+import { type Report, scriptedReport } from './report.js';
 import { World } from './world.js';
 
 const FLAGS = {
@@ -208,16 +208,5 @@ export async function runRenewals(seed: number): Promise<Report> {
     if (!(error instanceof QueueViolation)) throw error;
     violations.push(error.message);
   }
-  for (const host of world.hosts.values()) host.crash(false);
-  return {
-    seed,
-    nodes: world.hosts.size,
-    acked: scenario.commands,
-    isScripted: true,
-    faultsFired,
-    simulatedMs: world.nowMs,
-    events: world.scheduler.count,
-    hash: world.trace.hash,
-    violations,
-  };
+  return scriptedReport(world, { seed, acked: scenario.commands, faultsFired, violations });
 }

@@ -1,236 +1,204 @@
 /**
- * The `replaced` scenario checks the promise of `replacedValues.ts` on full caches with few hints.
- * In each round a node is away while keys are replaced and pages evict the new values. Meanwhile
- * the others may restart, all at once. Redis clients and native ones read through every node, also
- * right after its return.
- *
- * A fault waits until the last write has left its node, and a node that is cut off has no readers.
+ * The `replaced` scenario runs the check of `support/replaced/` on full caches with few hints. The
+ * seed selects the regions and their sizes, the copies, the policy and the threads.
  */
+import { ignore } from '../../src/base/ignore.js';
 import { type Random, seededRandom } from '../../src/base/random.js';
-import { requestFrame } from '../../src/protocol/request.js';
-import { ResponseReader } from '../../src/protocol/responseReader.js';
-import { STATUS } from '../../src/protocol/status.js';
-import { LEVEL_DEFAULT, LEVEL_QUORUM, OP_CLEAR, OP_GET } from '../../src/protocol/wire.js';
-import { pick, QueueViolation, QueueWorkload } from '../support/queue/queueWorkload.js';
+import { KIB, MIB } from '../../src/base/sizes.js';
+import { limitsOf, routesToMaster } from '../../src/pipeline/limits.js';
+import { type Request, requestFrame } from '../../src/protocol/request.js';
+import type { StatusName } from '../../src/protocol/status.js';
+import { FLAG_VERSION, OP_CLEAR, OP_WATCH_TOPOLOGY } from '../../src/protocol/wire.js';
+import type { Call, Consistency, Outcome } from '../e2e/conformance/adapter.js';
+import { outcomeOf, requestOf } from '../e2e/conformance/webSocketAdapter.js';
+import { decodeResponses } from '../e2e/support/rawSocket.js';
+import { pick } from '../support/queue/queueWorkload.js';
 import type { Command, Queue } from '../support/queue/transactions.js';
-import { KeyModel } from '../support/replacedValues.js';
+import { ReplacedCheck } from '../support/replaced/check.js';
+import { type Deployment, type Fault, MAX_VALUES } from '../support/replaced/deployment.js';
 import type { RespValue } from '../support/respClient.js';
+import { simulatedConfig } from './config.js';
 import { SimulatedQueueCluster } from './queueCluster.js';
-import type { Report } from './report.js';
+import { type Report, scriptedReport } from './report.js';
+import { TcpNetwork } from './tcpLinks.js';
 import { World } from './world.js';
 
 const CACHE: Queue = { database: 0, prefix: '', isDurable: false };
-const FLAGS = { memory: '6mb', 'max-value': '32kb' };
-const LIMITS = { window: 512 * 1024, capacity: 1024 * 1024 };
-const HINT_BYTES = [100_000, 16_000_000];
-const FAULTS = ['stop', 'kill', 'freeze', 'cut'] as const;
-const RESTARTS = ['none', 'none', 'SIGTERM', 'SIGKILL'] as const;
+/** The number of nodes in each region. */
+const SIZES = [[3], [3], [3], [3], [4], [1], [1, 1], [3, 1]] as const;
+const STORE_SIZE = { memoryBytes: 1.5 * MIB, segmentBytes: 32 * KIB };
+const LIMITS = { window: 256 * KIB, capacity: 512 * KIB };
+const HINT_BYTES = [100 * KIB, 16 * MIB];
+const CLUSTER_KEY = 'ab'.repeat(32);
+const CLIENT_PORT = 7700;
+const OPEN_FILES = 1_024;
 const ROUNDS = 2;
-const KEYS = 60;
-/** The keys share a few slots with the pages, as they do in a cache with millions of keys. */
-const TAGS = 6;
-/** Enough to evict everything once. */
-const PAGES = { count: 240, value: 'p'.repeat(24_000) };
-/** Values of the second size are renewed without being sent again. */
-const VALUE_BYTES = [20, 300];
-const SHORT_TTL_MS = 400;
-const FAILOVER_MS = 6_000;
+/** A routing client follows the topology. A plain one is routed like REST, gRPC and Thrift. */
+const [PLAIN, ROUTING] = ['native', 'native, routing'];
+const WATCH = requestFrame({ id: 0, opcode: OP_WATCH_TOPOLOGY, flags: FLAG_VERSION, version: 0n });
 
-class ReplacedScenario {
+class SimulatedDeployment implements Deployment {
   readonly world: World;
-  readonly faultsFired: Record<string, number> = {};
-  readonly violations: string[] = [];
-  reads = 0;
-  readonly #random: Random;
-  readonly #cluster: SimulatedQueueCluster;
-  readonly #workload: QueueWorkload;
-  readonly #keys = Array.from({ length: KEYS }, (_, n) => {
-    return { name: `{${n % TAGS}}key ${n}`, model: new KeyModel() };
-  });
-  #written = 0;
+  readonly regions: string[][];
+  readonly replicas: number;
+  readonly lagMs: number;
+  readonly failoverMs = 6_000;
+  readonly floodPages = 90;
+  readonly protocols = [PLAIN, ROUTING];
+  readonly faults = ['stop', 'stop', 'kill', 'kill', 'freeze', 'cut', 'cut', 'wipe'] as const;
+  readonly #network: TcpNetwork;
+  readonly #clusters: SimulatedQueueCluster[];
+  readonly #routesToMaster = routesToMaster(limitsOf(simulatedConfig({}), 0, OPEN_FILES));
+  /** Ends the native requests that a node has not responded to. */
+  readonly #open = new Map<() => void, string>();
+  #readings = 0;
 
-  constructor(seed: number) {
-    this.world = new World(seed);
-    this.#random = seededRandom(seed ^ 0x2f0b4c47);
-    for (let n = 0; n < (seed % 4 === 0 ? 4 : 3); n++) this.world.addHost();
-    Object.assign(this.world.network.conditions, { delayMs: 1, jitterMs: 2 });
-    const policy = pick(this.#random, ['s3fifo', 'lru', 'fifo']);
-    const flags = { ...FLAGS, policy, replicas: pick(this.#random, [2, 3, 3]) };
-    this.#cluster = new SimulatedQueueCluster(this.world, flags, seed % 3 === 0 ? 1 : 0);
-    this.#cluster.limits = LIMITS;
-    this.#cluster.hintMemoryBytes = pick(this.#random, HINT_BYTES);
-    this.#workload = new QueueWorkload(this.#cluster, this.#random, 'q');
-  }
-
-  /** Resolves to the replies. The commands are sent at once, each through any node. */
-  async #sendAll(commands: readonly Command[]): Promise<RespValue[]> {
-    const cluster = this.#cluster;
-    const replies: RespValue[] = [];
-    let left = commands.length;
-    for (const [n, command] of commands.entries())
-      cluster.call(pick(this.#random, cluster.listening), CACHE, [command], (reply) => {
-        replies[n] = reply;
-        left--;
-      });
-    await this.#workload.waitWhile(() => (left > 0 ? 'there is no reply' : undefined));
-    return replies;
-  }
-
-  /** Returns a command, and what its acknowledgement at a time means. */
-  #drawWrite(name: string, model: KeyModel): [Command, (nowMs: number) => void] {
-    const draw = this.#random.below(10);
-    if (draw < 2) return [['DEL', name], (nowMs) => model.end(nowMs)];
-    if (draw < 4)
-      return [['PEXPIRE', name, `${SHORT_TTL_MS}`], (nowMs) => model.end(nowMs + SHORT_TTL_MS)];
-    if (draw < 5) {
-      model.willRenew(this.world.nowMs);
-      return [['EXPIRE', name, '3600'], () => undefined];
-    }
-    const value = `v${this.#written++}`;
-    model.willWrite(value);
-    const set = ['SET', name, value.padEnd(pick(this.#random, VALUE_BYTES))] as const;
-    return [draw < 7 ? [...set, 'XX'] : set, (nowMs) => model.end(nowMs, value)];
-  }
-
-  async #write(): Promise<void> {
-    const writes = this.#keys.map(({ name, model }) => this.#drawWrite(name, model));
-    const replies = await this.#sendAll(writes.map(([command]) => command));
-    for (const [n, [, onAcknowledged]] of writes.entries())
-      if (!(replies[n] instanceof Error)) onAcknowledged(this.world.nowMs);
-  }
-
-  async #clear(): Promise<void> {
-    let status: number | undefined;
-    const via = this.#cluster.node(pick(this.#random, this.#cluster.listening));
-    via.send({ opcode: OP_CLEAR }, (response) => {
-      status = response.status;
+  constructor(seed: number, random: Random) {
+    const world = new World(seed);
+    this.world = world;
+    this.#network = new TcpNetwork(world);
+    Object.assign(world.network.conditions, { delayMs: 1, jitterMs: 2 });
+    const sizes: readonly number[] = pick(random, SIZES);
+    this.regions = sizes.map((length) => Array.from({ length }, () => world.addHost().id));
+    this.replicas = pick(random, [2, 3, 3]);
+    const policy = pick(random, ['s3fifo', 'lru', 'fifo']);
+    const [threads, hintMemoryBytes] = [pick(random, [0, 0, 1]), pick(random, HINT_BYTES)];
+    this.#clusters = this.regions.map((members, n) => {
+      const flags = { policy, replicas: this.replicas, ...this.#flagsOfRegion(n) };
+      const site = { network: this.#network, members };
+      const cluster = new SimulatedQueueCluster(world, flags, threads, site);
+      return Object.assign(cluster, { limits: LIMITS, storeSize: STORE_SIZE, hintMemoryBytes });
     });
-    await this.#workload.waitWhile(() => (status === undefined ? 'a clear is open' : undefined));
-    if (status === STATUS.OK) for (const { model } of this.#keys) model.end(this.world.nowMs);
+    this.lagMs = this.#first.lagMs;
+    this.note(JSON.stringify({ sizes, replicas: this.replicas, policy, threads, hintMemoryBytes }));
   }
 
-  async #flood(): Promise<void> {
-    for (let sent = 0; sent < PAGES.count; sent += 10) {
-      const page = (n: number): Command => ['SET', `{${n % TAGS}}${this.#written++}`, PAGES.value];
-      await this.#sendAll(Array.from({ length: 10 }, (_, n) => page(sent + n)));
-    }
+  #flagsOfRegion(n: number) {
+    const flags = { 'max-value': MAX_VALUES[n] };
+    const [seed] = this.regions[1 - n] ?? [];
+    if (seed === undefined) return flags;
+    const remote = `region${1 - n}=ws://${this.world.host(seed).address}:${CLIENT_PORT}`;
+    return { ...flags, cluster: `region${n}`, 'cluster-key': CLUSTER_KEY, remote };
   }
 
-  /** Sends a read of each of these keys through a node, and does not wait for the replies. */
-  #read(via: string, keys = this.#keys): void {
-    const sentMs = this.world.nowMs;
-    for (const { name, model } of keys) {
-      const level = pick(this.#random, [undefined, LEVEL_DEFAULT, LEVEL_QUORUM]);
-      const check = (value: string | undefined): void => {
-        this.reads++;
-        const problem = model.check(value?.trimEnd(), sentMs);
-        const how = level === undefined ? 'GET' : `a get at level ${level}`;
-        if (problem) this.violations.push(`${how} of ${name} on ${via} at ${sentMs}: ${problem}`);
+  get #first(): SimulatedQueueCluster {
+    return this.#clusters[0] as SimulatedQueueCluster;
+  }
+
+  #clusterOf(id: string): SimulatedQueueCluster {
+    return this.#clusters.find(({ members }) => members.includes(id)) as SimulatedQueueCluster;
+  }
+
+  /** No two readings are equal, so that a request follows a response of the same instant. */
+  get nowMs(): number {
+    return this.world.nowMs + 1e-6 * this.#readings++;
+  }
+
+  /** Promises settle before time passes, and so a response counts from the end of its step. */
+  async sleep(ms: number): Promise<void> {
+    await this.#first.sleep(ms);
+    await new Promise((resolve) => process.nextTick(resolve));
+  }
+
+  note(event: string): void {
+    this.#first.note(event);
+  }
+
+  #send(via: string, protocol: string, request: Request): Promise<Outcome> {
+    return new Promise((resolve, reject) => {
+      const end = (): void => {
+        this.#open.delete(end);
+        reject(new Error('the connection has closed'));
       };
-      if (level === undefined) {
-        const onReply = (reply: RespValue) => check(typeof reply === 'string' ? reply : undefined);
-        this.#cluster.call(via, CACHE, [['GET', name]], onReply);
-        continue;
-      }
+      this.#open.set(end, via);
       const onResponses = (responses: Uint8Array): void => {
-        const response = new ResponseReader();
-        response.reset(responses);
-        response.next();
-        check(response.status === STATUS.OK ? `${Buffer.from(response.body())}` : undefined);
-        connection.close();
+        const response = decodeResponses(responses).find(({ id }) => id === request.id);
+        if (response === undefined) return;
+        this.#open.delete(end);
+        resolve(outcomeOf(response));
+        timers.soon(() => connection.close());
       };
-      const connection = this.#cluster.node(via).connect(onResponses, true);
-      const request = requestFrame({ id: 0, opcode: OP_GET, key: Buffer.from(name), level });
-      this.world.host(via).timers.soon(() => connection.receive(request));
-    }
-  }
-
-  /** Reads a few keys all the time until the cluster is stable, and then all of them. */
-  async #settle(): Promise<void> {
-    const cluster = this.#cluster;
-    await this.#workload.waitWhile(() => {
-      const first = this.#random.below(KEYS);
-      for (const id of cluster.listening) this.#read(id, this.#keys.slice(first, first + 1));
-      return cluster.findInstability();
+      const { timers } = this.world.host(via);
+      const connection = this.#clusterOf(via).node(via).connect(onResponses, this.#routesToMaster);
+      timers.soon(() => {
+        if (protocol === ROUTING) connection.receive(WATCH);
+        connection.receive(requestFrame(request));
+      });
     });
-    for (const id of cluster.listening) this.#read(id);
-    await cluster.sleep(1_000);
   }
 
-  async #stop(ids: readonly string[], signal: 'SIGKILL' | 'SIGTERM'): Promise<void> {
-    let left = ids.length;
-    for (const id of ids) void this.#cluster.stop(id, signal).then(() => left--);
-    await this.#workload.waitWhile(() => (left > 0 ? 'a node is stopping' : undefined));
+  /** A routing client reads from the master of the latest topology, so only such nodes get one. */
+  call(via: string, protocol: string, call: Call, level?: Consistency): Promise<Outcome> {
+    const master = this.#clusterOf(via).node(via).view.masterOf(Buffer.from(call.key));
+    const mayChoose = master?.id === via || call.kind !== 'get';
+    return this.#send(via, mayChoose ? protocol : PLAIN, requestOf(call, 1, level));
   }
 
-  #note(fault: string): void {
-    this.#cluster.note(fault);
-    const name = fault.split(' ')[0] as string;
-    this.faultsFired[name] = (this.faultsFired[name] ?? 0) + 1;
+  async clear(via: string, protocol: string): Promise<StatusName> {
+    return (await this.#send(via, protocol, { id: 1, opcode: OP_CLEAR })).status;
   }
 
-  async #runRound(): Promise<void> {
-    const cluster = this.#cluster;
-    const [away, fault] = [pick(this.#random, cluster.members), pick(this.#random, FAULTS)];
-    const others = cluster.members.filter((id) => id !== away);
-    await this.#write();
-    // Keys that are read outlive the pages on the node that misses their next write.
-    for (const id of cluster.members) this.#read(id);
-    await cluster.sleep(2 * cluster.lagMs);
-    this.#note(`${fault} ${away}`);
-    cluster.avoided.add(away);
-    if (fault === 'cut') cluster.cutOff([away]);
-    else if (fault === 'freeze') await cluster.freeze(away);
-    else await this.#stop([away], fault === 'kill' ? 'SIGKILL' : 'SIGTERM');
-    await cluster.sleep(FAILOVER_MS);
-    await this.#write();
-    if (this.#random.below(8) === 0) await this.#clear();
-    if (this.#random.below(2) === 0) await this.#write();
-    await this.#flood();
-    if (this.#random.below(2) === 0) for (const id of others) await cluster.compact(id);
-    await cluster.sleep(2 * cluster.lagMs);
-    const restart = pick(this.#random, RESTARTS);
-    if (restart !== 'none') {
-      this.#note(`restart ${restart}`);
-      await this.#stop(others, restart);
-      for (const id of others) await cluster.start(id);
-    }
-    this.#note('return');
-    if (fault === 'cut') cluster.heal();
-    else if (fault === 'freeze') cluster.thaw(away);
-    else await cluster.start(away);
-    if (fault !== 'cut') cluster.avoided.delete(away);
-    await this.#settle();
-    cluster.avoided.delete(away);
+  command(via: string, command: Command): Promise<RespValue> {
+    return new Promise((resolve) => this.#clusterOf(via).call(via, CACHE, [command], resolve));
   }
 
-  async run(): Promise<void> {
-    for (const id of this.#cluster.members) await this.#cluster.start(id);
-    await this.#settle();
-    for (let round = 0; round < ROUNDS; round++) await this.#runRound();
-    await this.#settle();
+  async #end(id: string, fault: Fault): Promise<void> {
+    const cluster = this.#clusterOf(id);
+    await cluster.stop(id, fault === 'stop' ? 'SIGTERM' : 'SIGKILL');
+    if (fault === 'wipe') cluster.loseLog(id);
+    for (const [end, via] of this.#open) if (via === id) end();
+  }
+
+  async inject(fault: Fault, ids: readonly string[]): Promise<void> {
+    if (fault === 'cut') this.#first.cutOff(ids, this.regions.flat());
+    else if (fault === 'freeze') for (const id of ids) await this.#clusterOf(id).freeze(id);
+    else await Promise.all(ids.map((id) => this.#end(id, fault)));
+  }
+
+  async undo(fault: Fault, ids: readonly string[]): Promise<void> {
+    if (fault === 'cut') this.#first.heal();
+    else if (fault === 'freeze') for (const id of ids) this.#clusterOf(id).thaw(id);
+    else for (const id of ids) await this.#clusterOf(id).start(id);
+  }
+
+  async addNode(): Promise<void> {
+    const { id } = this.world.addHost();
+    this.regions[0]?.push(id);
+    await this.#first.start(id);
+  }
+
+  compact(id: string): Promise<void> {
+    return this.#clusterOf(id).compact(id).then(ignore);
+  }
+
+  resetLinksTo(id: string): void {
+    this.#network.abortTo(this.world.host(id));
+  }
+
+  async findUnready(ids: readonly string[]): Promise<string | undefined> {
+    const id = ids.find((it) => !this.#clusterOf(it).node(it).isReady);
+    return id && `${id} is not ready`;
+  }
+
+  async findInstability(): Promise<string | undefined> {
+    return (await Promise.all(this.#clusters.map((it) => it.findInstability()))).find(Boolean);
+  }
+
+  async findRegionLag(): Promise<string | undefined> {
+    for (const id of this.regions.flat())
+      for (const { state, lagRecords, lagMs } of this.#clusterOf(id).node(id).remoteReports)
+        if (state !== 'replicating' || lagRecords + lagMs > 0)
+          return `${id} reports the other region as ${state}, with a lag of ${lagMs} ms`;
+    return undefined;
   }
 }
 
 export async function runReplaced(seed: number): Promise<Report> {
-  const scenario = new ReplacedScenario(seed);
-  const { world, faultsFired, violations } = scenario;
-  try {
-    await scenario.run();
-  } catch (error) {
-    if (!(error instanceof QueueViolation)) throw error;
-    violations.push(error.message);
-  }
-  for (const host of world.hosts.values()) host.crash(false);
-  return {
-    seed,
-    nodes: world.hosts.size,
-    acked: scenario.reads,
-    isScripted: true,
-    faultsFired,
-    simulatedMs: world.nowMs,
-    events: world.scheduler.count,
-    hash: world.trace.hash,
-    violations: [...violations.slice(0, 2), ...violations.slice(2).slice(-2)],
-  };
+  const random = seededRandom(seed ^ 0x2f0b4c47);
+  const deployment = new SimulatedDeployment(seed, random);
+  const check = new ReplacedCheck(deployment, random);
+  await deployment.undo('stop', deployment.regions.flat());
+  const violations = await check.run(ROUNDS);
+  const acked = check.history.operations.filter(({ outcome }) => outcome !== 'unknown').length;
+  return scriptedReport(deployment.world, { seed, acked, faultsFired: check.events, violations });
 }

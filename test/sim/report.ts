@@ -1,3 +1,5 @@
+import type { World } from './world.js';
+
 /** The result of running one seed. */
 export interface Report {
   readonly seed: number;
@@ -13,6 +15,17 @@ export interface Report {
   /** The run asserts its own progress, so it needs no number of operations. */
   readonly isScripted?: boolean;
   readonly violations: readonly string[];
+}
+
+/** Ends the processes of a run that has asserted its own progress, and reports on it. */
+export function scriptedReport(
+  world: World,
+  result: Pick<Report, 'seed' | 'acked' | 'faultsFired' | 'violations'>,
+): Report {
+  const { hosts, nowMs: simulatedMs, scheduler, trace } = world;
+  for (const host of hosts.values()) host.crash(false);
+  const run = { nodes: hosts.size, simulatedMs, events: scheduler.count, hash: trace.hash };
+  return { ...result, ...run, isScripted: true };
 }
 
 /** A run with fewer acknowledged operations proves too little and fails. */

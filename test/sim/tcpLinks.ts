@@ -164,8 +164,10 @@ class TcpLink implements Link {
   start(): void {
     const network = this.#network;
     const listener = network.listenerAt(this.#deps.host);
+    // A link to the seed of a remote cluster takes any node.
     const { id, instanceId } = this.#deps.expected?.() ?? {};
-    const isExpected = listener?.host.id === id && listener?.instanceId === instanceId;
+    const isExpected =
+      id === undefined || (listener?.host.id === id && listener.instanceId === instanceId);
     if (listener === undefined || !isExpected || network.isCut(this.host, listener.host)) {
       this.host.timers.soon(() => this.#onClosed());
       return;

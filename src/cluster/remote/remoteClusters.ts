@@ -4,7 +4,7 @@ import { TokenBucket } from '../../base/tokenBucket.js';
 import type { Config } from '../../config/config.js';
 import { readSecretFile } from '../../config/readFile.js';
 import { parseRemoteKeys } from '../../config/remoteSettings.js';
-import { systemDevice } from '../../persistence/disk/device.js';
+import { type Device, systemDevice } from '../../persistence/disk/device.js';
 import { writeBehindDevice } from '../../persistence/disk/writeBehind.js';
 import { watchFiles } from '../../security/fileWatch.js';
 import { REMOTE_STREAM_PREFIX } from '../../security/principal.js';
@@ -28,6 +28,8 @@ export interface RemoteClustersDeps
   extends ReplicationParts,
     Pick<RemoteClusterDeps, 'fetchPeerContacts'> {
   readonly config: Pick<Config, 'cluster' | 'budget' | 'dataDir' | 'maxValueBytes'>;
+  /** Holds the data directory. Default: the file system. */
+  readonly device?: Device | undefined;
 }
 
 /** All remote clusters of a node. */
@@ -53,7 +55,7 @@ export class RemoteClusters {
       location:
         dataDir === undefined
           ? undefined
-          : { device: writeBehindDevice(systemDevice), folder: dataDir },
+          : { device: deps.device ?? writeBehindDevice(systemDevice), folder: dataDir },
       bandwidth: new TokenBucket(deps.clock, {
         perSecond: cluster.migrationBytesPerSecond,
         burstSeconds: 1,

@@ -31,7 +31,7 @@ function setOptions({ ttlMs, keepTtl, ifAbsent, ifPresent }: Call): RespCommand 
   ];
 }
 
-function commandOf(call: Call): RespCommand {
+export function commandOf(call: Call): RespCommand {
   const { kind, key, value, ttlMs, delta = 1n } = call;
   if (kind === 'get') return ['GET', key];
   if (kind === 'set') return ['SET', key, value?.data ?? '', ...setOptions(call)];

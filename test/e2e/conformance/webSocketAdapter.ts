@@ -36,7 +36,7 @@ const FLAGS = {
   initial: wire.FLAG_INITIAL,
 };
 
-function requestOf(call: Call, id: number, consistency?: Consistency): Request {
+export function requestOf(call: Call, id: number, consistency?: Consistency): Request {
   const { kind, key, value, ttlMs = 0, ifVersion: version = 0n, delta = 0n, initial = 0n } = call;
   const flags = Object.entries(FLAGS)
     .filter(([name]) => name in call)
@@ -46,7 +46,14 @@ function requestOf(call: Call, id: number, consistency?: Consistency): Request {
   return { id, opcode: OPCODES[kind], level, flags, key, ...fields };
 }
 
-function outcomeOf({ status, opcode, body, encoding, version, ttlMs }: DecodedResponse): Outcome {
+export function outcomeOf({
+  status,
+  opcode,
+  body,
+  encoding,
+  version,
+  ttlMs,
+}: DecodedResponse): Outcome {
   const outcome = { status: statusName(status) as StatusName, version, ttlMs };
   if (status !== STATUS.OK) return outcome;
   if (opcode === wire.OP_INCR) return { ...outcome, counter: BigInt(`${Buffer.from(body)}`) };

@@ -42,7 +42,7 @@ class MemoryFile implements DeviceFile {
 
   write(bytes: Uint8Array, at: number, length: number, offset: number): number {
     this.#countCall();
-    this.bytes = resized(this.bytes, Math.max(this.bytes.length, offset + length));
+    if (offset + length > this.bytes.length) this.bytes = extended(this.bytes, offset + length);
     this.bytes.set(bytes.subarray(at, at + length), offset);
     return length;
   }
@@ -80,6 +80,12 @@ function resized(bytes: Uint8Array, length: number): Uint8Array<ArrayBuffer> {
   return copy;
 }
 
+/** Pads with zeros. The buffer has room to grow, so that an append does not copy its file. */
+function extended(bytes: Uint8Array<ArrayBuffer>, length: number): Uint8Array<ArrayBuffer> {
+  const fits = length <= bytes.buffer.byteLength;
+  return new Uint8Array(fits ? bytes.buffer : resized(bytes, 2 * length).buffer, 0, length);
+}
+
 export class MemoryDevice implements Device {
   /** The number of mutating calls so far. */
   calls = 0;
@@ -99,7 +105,7 @@ export class MemoryDevice implements Device {
     return new MemoryFile(this.#countCall, () => this.syncWorks);
   }
 
-  /** The contents of a file. Do not modify them. */
+  /** The contents of a file. Do not modify them, and copy them to keep them past a write. */
   get(path: string): Uint8Array {
     return this.#find(path).bytes;
   }
@@ -107,7 +113,7 @@ export class MemoryDevice implements Device {
   /** Creates a durable file with a copy of `bytes`. */
   put(path: string, bytes: Uint8Array): void {
     const file = this.#newFile();
-    file.bytes = bytes.slice();
+    file.bytes = new Uint8Array(bytes);
     file.onDisk = file.bytes.slice();
     this.#current.set(path, file);
     this.#onDisk.set(path, file);
