@@ -73,7 +73,7 @@ export class PeerState extends MemberStream {
     const { id } = member;
     super(deps, member, {
       ackTimeoutMs: ACK_TIMEOUT_MS,
-      hintWindowBytes: OUTBOX_LIMITS.window,
+      hintWindowBytes: limits.window,
       makeLink: deps.makeLink ?? createWebSocketLink,
       link: {
         name: `peer ${view.self}`,
