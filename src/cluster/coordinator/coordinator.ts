@@ -424,7 +424,7 @@ export class Coordinator implements Stage {
 
   /** Whether a request needs the master, whichever owner its client has chosen. */
   #overridesChoice({ choosesOwners }: Session, { opcode, level }: RequestReader): boolean {
-    return choosesOwners && isLevelOne(level) && !(isRead(opcode) && hasSteadyRoles(this.#deps));
+    return choosesOwners && (!isRead(opcode) || (isLevelOne(level) && !hasSteadyRoles(this.#deps)));
   }
 
   /** Without FOR_MASTER, a peer's READ_CALL is for the copy in its zone. */

@@ -5,7 +5,7 @@
  * the master (`topology/masters.ts`), and any owner may execute the others. No other owner stands
  * in for the master, because two nodes would update the key concurrently. Only if there is no live
  * master with a lease do reads and blind writes run on any owner, and the latter already when no
- * link reaches the master.
+ * link reaches the master. Such a read uses an owner that is behind only on a node that is cut off.
  *
  * Primary-replica and chain: the request runs on a node with the required role. A write at the head
  * of a chain is acknowledged once every node down to the tail has it, whatever its consistency
@@ -116,6 +116,7 @@ export function routeMultiMaster(deps: MultiMasterDeps, request: MultiMasterRequ
   const isSkewedWrite = isRoutedWrite(opcode) && progress.isSkewExceeded;
   if (request.routesToMaster || isReadModifyWrite(opcode, flags)) {
     if (!mayRunAnywhere(deps, request)) return routeToMaster(deps, request);
+    if (isRead(opcode) && !isCutOff(view)) return routeToCurrentCopy(deps, request);
   }
   const isReadOnly = (id: string): boolean => progress.isReadOnly(id, view.self);
   const writableOwners = (): Member[] =>
@@ -133,9 +134,28 @@ export function routeMultiMaster(deps: MultiMasterDeps, request: MultiMasterRequ
   if (!mayRunHere && session.isPeer) return UNAVAILABLE;
   if (session.isPeer || (mayRunHere && view.holds(key))) return LOCAL_WITH_LEVEL;
   const role = isRead(opcode) ? 'read' : 'write';
-  // A request in transit to a node that stops would get no response.
+  return forwardToRunning(view, view.candidatesFor(role, key).filter(isEligible));
+}
+
+/**
+ * A read in place of its master must not use an owner that may have missed writes. A node that has
+ * just returned takes the master for down until it has heard of it, and so has to wait.
+ */
+function routeToCurrentCopy(deps: MultiMasterDeps, { session, key }: RoutedRequest): Route {
+  const { view, progress } = deps;
+  const isCurrent = ({ id }: Member): boolean =>
+    view.isInSync(id) &&
+    !(id === view.self ? progress.replicaState.mayBeStale : progress.isPeerCatchingUp(id));
+  const owners = view.candidatesFor('read', key);
+  const targets = deps.reachable(owners.filter(isCurrent));
+  if (targets.some(({ id }) => id === view.self)) return LOCAL_WITH_LEVEL;
+  if (targets.length > 0 && !session.isPeer) return forwardToRunning(view, targets);
+  return owners.some(({ id }) => view.isAlive(id)) ? HANDOVER : UNAVAILABLE;
+}
+
+/** A request in transit to a node that stops would get no response, so such a target comes last. */
+function forwardToRunning(view: ClusterView, targets: Member[]): Route {
   const isStopping = ({ id }: Member): number => Number(view.isStopping(id));
-  const targets = view.candidatesFor(role, key).filter(isEligible);
   return { kind: 'forward', targets: targets.sort((a, b) => isStopping(a) - isStopping(b)) };
 }
 
