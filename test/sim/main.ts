@@ -15,7 +15,8 @@ import { register } from 'node:module';
 import { parseArgs } from 'node:util';
 import { VIOLATIONS_FILE_ENV } from '../../src/base/invariant.js';
 import { recordViolations } from '../support/violations.js';
-import { PLANTED } from './planted.js';
+import { isInCore, PLANTED, patchesOf } from './planted.js';
+import { compileCore } from './plantedCore.js';
 import type { Report } from './report.js';
 
 const { values } = parseArgs({
@@ -29,14 +30,15 @@ const { values } = parseArgs({
   },
 });
 
-function plant(name: string): boolean {
+async function plant(name: string): Promise<boolean> {
   const bug = PLANTED[name];
   if (bug === undefined) {
     for (const [known, { description }] of Object.entries(PLANTED))
       console.log(`${known}: ${description}`);
     return false;
   }
-  register('./plantedHooks.js', { parentURL: import.meta.url, data: bug });
+  const data = isInCore(bug) ? [await compileCore(bug)] : patchesOf(bug);
+  register('./plantedHooks.js', { parentURL: import.meta.url, data });
   return true;
 }
 
@@ -81,5 +83,5 @@ async function runAll(): Promise<boolean> {
 if (values.planted === undefined) recordViolations();
 else delete process.env[VIOLATIONS_FILE_ENV];
 
-if (values.planted !== undefined && !plant(values.planted)) process.exitCode = 2;
+if (values.planted !== undefined && !(await plant(values.planted))) process.exitCode = 2;
 else process.exitCode = (await runAll()) ? 0 : 1;

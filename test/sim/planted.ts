@@ -1,10 +1,13 @@
 /**
  * Known bugs, planted to prove that the simulator detects them (mutation testing). Each one patches
- * a compiled file as it is loaded, so production code needs no test hooks.
+ * a compiled file as it is loaded, or a source file of the core, which is then compiled again. So
+ * production code needs no test hooks.
  */
+import { packageFile } from '../../src/base/packageRoot.js';
 
-/** `find` must occur exactly once in `file`, under `dist/`, and is replaced with `replace`. */
-interface Patch {
+/** `find` must occur exactly once in `file`, and is replaced with `replace`. */
+export interface Patch {
+  /** Under `dist/`, unless it is in `assembly/`. */
   readonly file: string;
   readonly find: string;
   readonly replace: string;
@@ -12,12 +15,19 @@ interface Patch {
 
 export interface Bug extends Patch {
   readonly description: string;
-  /** Removes a second check, in another file, that would hide the bug. */
+  /** Removes a second check that would hide the bug. */
   readonly also?: Patch;
   /** The scenario that detects it. Defaults to `membership`. */
   readonly scenario?: string;
   /** The first seed to try, for a rare bug that no earlier seed detects. */
   readonly from?: number;
+}
+
+export const patchesOf = (bug: Bug): Patch[] => (bug.also ? [bug, bug.also] : [bug]);
+export const isInCore = ({ file }: Patch): boolean => file.startsWith('assembly/');
+
+export function pathOf(patch: Patch): string {
+  return isInCore(patch) ? packageFile(patch.file) : packageFile('dist', patch.file);
 }
 
 export const PLANTED: Readonly<Record<string, Bug>> = {
@@ -350,6 +360,93 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
     find: 'evicted > 0n',
     replace: 'false',
     description: 'a restarted node takes back a value whose successor it had evicted',
+  },
+  'lost-renewal-removes-nothing': {
+    scenario: 'replaced',
+    file: 'src/cluster/replication/wholeValues.js',
+    find: 'editVersion - 1n',
+    replace: '1n',
+    description: 'a node keeps its old value if the new one was renewed, and is gone at its sender',
+  },
+  'missed-write-unlogged': {
+    scenario: 'replaced',
+    file: 'assembly/commands/missedWrite.ts',
+    find: 'if (present == 0) return true;',
+    replace: 'if (present == 0) return false;',
+    description: 'a restart brings back an evicted value that a conditional write has missed',
+  },
+  'backlog-dropped': {
+    scenario: 'replaced',
+    file: 'src/cluster/remote/backlog.js',
+    find: 'deps.hints &&',
+    replace: 'undefined &&',
+    also: {
+      file: 'src/cluster/remote/remoteCluster.js',
+      find: 'gap.lostUntilMs === 0',
+      replace: 'true',
+    },
+    description: 'a region keeps its old values after another has restarted with a backlog',
+  },
+  'refusal-keeps-old-value': {
+    scenario: 'replaced',
+    file: 'src/cluster/replication/refusedWrites.js',
+    find: 'version === 0n',
+    replace: 'true',
+    description: 'a region that cannot hold a value keeps the one before it',
+  },
+  'nearest-owner-by-default': {
+    scenario: 'replaced',
+    file: 'src/pipeline/limits.js',
+    find: 'routing !== "nearest"',
+    replace: 'false',
+    description: 'a read through another node misses an acknowledged write',
+  },
+  'quorum-write-on-any-owner': {
+    scenario: 'replaced',
+    file: 'src/cluster/coordinator/coordinator.js',
+    find: 'choosesOwners && (!isRead(opcode) ||',
+    replace: 'choosesOwners && (!isRead(opcode) && isLevelOne(level) ||',
+    description: 'two owners give one version to two values',
+  },
+  'clear-overtaken': {
+    scenario: 'replaced',
+    file: 'src/cluster/coordinator/coordinatedClear.js',
+    find: 'clear.aheadMs + leadMs',
+    replace: 'clear.aheadMs',
+    also: {
+      file: 'src/cluster/coordinator/coordinatedClear.js',
+      find: 'if (!isOvertaken)',
+      replace: 'if (true)',
+    },
+    description: 'an edit carries the old elements of a list across a clear',
+  },
+  'touches-counted': {
+    scenario: 'replaced',
+    file: 'assembly/memory/version.ts',
+    find: 'return max<u64>(version + 1, place);',
+    replace: 'return version + 1;',
+    description: 'two earlier renewals win over a later expiry',
+  },
+  'unanswered-write-repeated': {
+    scenario: 'replaced',
+    file: 'src/cluster/coordinator/relay.js',
+    find: '!isUnsent && !calls.isRepeatable(request.bytes)',
+    replace: 'false',
+    description: 'a write is sent again after another client has replaced it',
+  },
+  'restarted-node-serves': {
+    scenario: 'replaced',
+    file: 'src/cluster/coordinator/routing.js',
+    find: 'isRead(opcode) && !isCutOff(view)',
+    replace: 'false',
+    description: 'a node that has just started serves its old copies',
+  },
+  'thawed-master-serves': {
+    scenario: 'replaced',
+    file: 'src/cluster/coordinator/routing.js',
+    find: 'mayActAsMaster(view, progress, key) ? LOCAL',
+    replace: 'isRead(opcode) || mayActAsMaster(view, progress, key) ? LOCAL',
+    description: 'a master that was frozen serves reads without a lease',
   },
   'lost-hint': {
     scenario: 'replication',

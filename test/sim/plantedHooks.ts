@@ -1,20 +1,22 @@
-/** Module loader hooks that plant a bug as Node loads its file. */
+/** Module loader hooks that plant a bug as Node loads its files. */
 import type { InitializeHook, LoadHook } from 'node:module';
-import type { Bug } from './planted.js';
+import type { Patch } from './planted.js';
 
-let bug: Bug | undefined;
+let patches: readonly Patch[] = [];
 
-export const initialize: InitializeHook<Bug> = (data) => {
-  bug = data;
+export function applyPatch(source: string, { file, find, replace }: Patch): string {
+  const matches = source.split(find).length - 1;
+  if (matches !== 1) throw new Error(`expected one match in ${file}, found ${matches}: ${find}`);
+  return source.replace(find, () => replace);
+}
+
+export const initialize: InitializeHook<readonly Patch[]> = (data) => {
+  patches = data;
 };
 
 export const load: LoadHook = async (url, context, nextLoad) => {
   const loaded = await nextLoad(url, context);
-  const patch = [bug, bug?.also].find((it) => it !== undefined && url.endsWith(`/${it.file}`));
-  if (patch === undefined) return loaded;
-  const source = String(loaded.source);
-  const matches = source.split(patch.find).length - 1;
-  if (matches !== 1)
-    throw new Error(`expected one match in ${patch.file}, found ${matches}: ${patch.find}`);
-  return { ...loaded, source: source.replace(patch.find, () => patch.replace) };
+  const own = patches.filter(({ file }) => url.endsWith(`/${file}`));
+  if (own.length === 0) return loaded;
+  return { ...loaded, source: own.reduce(applyPatch, String(loaded.source)) };
 };
