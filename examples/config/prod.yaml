@@ -64,6 +64,9 @@ jwt-roles-claim: roles
 # (or the container limit), at most 1gb. The process needs about 25% more than this.
 memory: 1gb
 
+# Memory for the whole process. Set it only if the node cannot see the limit of its container.
+# memory-limit: 2gb
+
 # Memory above about 4gb is divided into several arenas; 0 uses as few as possible. Keys with the
 # same hash tag (`{user:7}:cart`) share an arena.
 # arenas: 0
