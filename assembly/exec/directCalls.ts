@@ -8,8 +8,9 @@
  *   outbox   | kind u32 | ASCII u32 | value |   1 if the host need not decode it as UTF-8
  *
  * Reading the clock is slow for the host, so it passes a time of 0 until a call returns
- * DIRECT_NEEDS_CLOCK. That happens when an item with an expiry is involved, and once per batch of
- * writes, when the cleaner runs. Versions do not need a current clock to grow (`version.ts`).
+ * DIRECT_NEEDS_CLOCK. That happens when an item with an expiry is involved, on the first hits of a
+ * new item, and once per batch of writes, when the cleaner runs. Versions do not need a current
+ * clock to grow (`version.ts`).
  *
  * The host is trusted: it validates the key length, kind and TTL, and nothing is authorized.
  */
@@ -35,7 +36,7 @@ import { evictionWatermark } from "../table/evictionWatermark";
 import { readFeedConsumers } from "../table/feed";
 import { awaitUnlocked, beginKeyWrite, endKeyWrite, lockOf } from "../table/keyLocks";
 import { entryItem, find, foundAt, foundEntry, setLookupHint } from "../table/table";
-import { beginBatch, endBatch, onHit } from "../policy/policy";
+import { beginBatch, endBatch, hitNeedsClock, onHit } from "../policy/policy";
 import { cleanIncrementally } from "../eviction/cleaner";
 import { WRITTEN, beginWrite, checkFits, lookUp, nextVersion, write } from "../commands/write";
 import { BATCH_SIZE } from "./batch";
@@ -81,7 +82,7 @@ function readValue(hash: u64, keyLength: u32, hasClock: bool): i32 {
   if (!awaitUnlocked(lockOf(hash))) return DIRECT_FALLBACK;
   if (!find(hash, inboxAt_, keyLength)) return miss();
   const item = entryItem(foundEntry);
-  if (!hasClock && itemExpiryMs(item) != 0) return DIRECT_NEEDS_CLOCK;
+  if (!hasClock && (itemExpiryMs(item) != 0 || hitNeedsClock(item))) return DIRECT_NEEDS_CLOCK;
   if (!isAlive(item)) return miss();
   if (isStub(item) || isTree(item)) return DIRECT_FALLBACK;
   onHit(hash, item);

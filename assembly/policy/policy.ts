@@ -24,7 +24,8 @@ import { LRU_SAMPLE, lruEvicted, lruHit, lruScore } from "./lru";
 import { addNotice, isSampledHit, noticeBuffer, refreshNoticeBuffer } from "./readNotices";
 import { readRecency, stampAccess } from "./recency";
 import {
-  S3FIFO_FREQUENCY_MAX, s3fifoFrequencyIfKept, s3fifoHit, s3fifoPool, s3fifoShouldKeep,
+  S3FIFO_FREQUENCY_MAX, s3fifoFrequency, s3fifoFrequencyIfKept, s3fifoHit, s3fifoIgnoresHit,
+  s3fifoPool, s3fifoShouldKeep,
 } from "./s3fifo";
 import {
   TINYLFU_NEW, TINYLFU_SAMPLE, tinylfuBegin, tinylfuCandidatePool, tinylfuEnd, tinylfuHit,
@@ -89,6 +90,12 @@ export function initialPolicyState(): u32 {
   return policy == POLICY_LFU ? LFU_INITIAL : 0;
 }
 
+/** Whether `onHit` might do otherwise with a later clock. */
+@inline
+export function hitNeedsClock(item: u32): bool {
+  return policy == POLICY_S3FIFO && s3fifoIgnoresHit(item);
+}
+
 /** Called on a read hit. */
 @inline
 export function onHit(hash: u64, item: u32): void {
@@ -111,7 +118,7 @@ export function onWritten(hash: u64, isNew: bool): void {
 /** The policy state for the item that replaces `item`. An overwrite counts as a hit. */
 @inline
 export function policyStateAfter(item: u32): u32 {
-  if (policy == POLICY_S3FIFO) return min<u32>(itemPolicyState(item) + 1, S3FIFO_FREQUENCY_MAX);
+  if (policy == POLICY_S3FIFO) return min<u32>(s3fifoFrequency(item) + 1, S3FIFO_FREQUENCY_MAX);
   if (policy == POLICY_LRU) return stampAccess();
   if (policy == POLICY_LFU) return isStub(item) ? LFU_INITIAL : lfuAfterHit(itemPolicyState(item));
   return policy == POLICY_TINYLFU ? tinylfuStateAfter(itemPolicyState(item)) : 0;
@@ -135,19 +142,19 @@ export function evictionScore(item: u32): u32 {
   if (isStub(item)) return 0;
   if (policy == POLICY_LRU) return lruScore(item);
   if (policy == POLICY_TINYLFU) return tinylfuScore(item);
-  return policy == POLICY_LFU ? lfuCounter(itemPolicyState(item)) : itemPolicyState(item);
+  return policy == POLICY_LFU ? lfuCounter(itemPolicyState(item)) : s3fifoFrequency(item);
 }
 
 /** Whether the cleaner keeps an item that it finds in `pool`. */
 @inline
 export function shouldKeep(item: u32, pool: u32): bool {
-  return policy == POLICY_S3FIFO && s3fifoShouldKeep(itemPolicyState(item), pool);
+  return policy == POLICY_S3FIFO && s3fifoShouldKeep(s3fifoFrequency(item), pool);
 }
 
 /** The policy state of an item after the cleaner has kept it. */
 @inline
 export function policyStateIfKept(item: u32, pool: u32): u32 {
-  return policy == POLICY_S3FIFO ? s3fifoFrequencyIfKept(itemPolicyState(item), pool) : 0;
+  return policy == POLICY_S3FIFO ? s3fifoFrequencyIfKept(s3fifoFrequency(item), pool) : 0;
 }
 
 /** Whether evictions from `pool` are recorded in the ghost. */

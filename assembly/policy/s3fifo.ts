@@ -7,11 +7,18 @@
  *
  * Hits that closely follow an insert belong to the same burst and do not predict reuse, so those in
  * the newest quarter of the small pool are ignored: the correlated reference period of LRU-K
- * (O'Neil, O'Neil and Weikum, SIGMOD'93) and 2Q.
+ * (O'Neil, O'Neil and Weikum, SIGMOD'93) and 2Q. With few writes an item stays there for hours, so
+ * the period also ends after a second, or after more hits than a burst has.
+ *
+ *   policy state   7            2 1         0
+ *                 +--------------+-----------+
+ *                 | ignored hits | frequency |
+ *                 +--------------+-----------+
  */
-import { H_CORRELATED_SEGMENTS, promotion } from "../base/layout";
-import { ITEM_POLICY_STATE, segmentOfItem } from "../memory/item";
+import { H_CORRELATED_SEGMENTS, VERSION_COUNTER_BITS, promotion } from "../base/layout";
+import { ITEM_POLICY_STATE, itemPolicyState, itemVersion, segmentOfItem } from "../memory/item";
 import { POOL_MAIN, POOL_SMALL, openedSince, segmentWord, wordPool } from "../memory/segment";
+import { nowMs } from "../memory/version";
 import { ghostTake } from "./ghost";
 
 /** The small pool's share of the store, in percent. */
@@ -19,6 +26,15 @@ export const SMALL_SHARE_PERCENT: u32 = 10;
 export const S3FIFO_FREQUENCY_MAX: u32 = 3;
 /** The correlated reference period covers 1/n of the small pool. */
 const CORRELATED_SHARE: u32 = 4;
+/** The most time and the most hits that the period covers. */
+const CORRELATED_MS: u64 = 1000;
+const CORRELATED_HITS: u32 = 11;
+const IGNORED_HIT: u32 = S3FIFO_FREQUENCY_MAX + 1;
+
+@inline
+export function s3fifoFrequency(item: u32): u32 {
+  return itemPolicyState(item) & S3FIFO_FREQUENCY_MAX;
+}
 
 /** The pool for a new key. */
 @inline
@@ -36,8 +52,13 @@ export function setCorrelatedPeriod(small: u32, main: u32): void {
   if (load<u32>(H_CORRELATED_SEGMENTS) != period) store<u32>(H_CORRELATED_SEGMENTS, period);
 }
 
+/** Whether the item is in its correlated reference period. */
 @inline
-function isInCorrelatedPeriod(item: u32): bool {
+export function s3fifoIgnoresHit(item: u32): bool {
+  if (s3fifoFrequency(item) != 0 || itemPolicyState(item) >= CORRELATED_HITS * IGNORED_HIT) {
+    return false;
+  }
+  if (nowMs >= (itemVersion(item) >> VERSION_COUNTER_BITS) + CORRELATED_MS) return false;
   const word = segmentWord(segmentOfItem(item));
   return openedSince(word) <= u64(load<u32>(H_CORRELATED_SEGMENTS)) && wordPool(word) == POOL_SMALL;
 }
@@ -45,9 +66,10 @@ function isInCorrelatedPeriod(item: u32): bool {
 /** Counts a hit. The counter saturates, so hits on popular items cause no writes. */
 @inline
 export function s3fifoHit(item: u32): void {
-  const frequency = u32(load<u8>(item, ITEM_POLICY_STATE));
-  if (frequency >= S3FIFO_FREQUENCY_MAX || (frequency == 0 && isInCorrelatedPeriod(item))) return;
-  store<u8>(item, u8(frequency + 1), ITEM_POLICY_STATE);
+  const frequency = s3fifoFrequency(item);
+  if (frequency == S3FIFO_FREQUENCY_MAX) return;
+  const after = s3fifoIgnoresHit(item) ? itemPolicyState(item) + IGNORED_HIT : frequency + 1;
+  store<u8>(item, u8(after), ITEM_POLICY_STATE);
 }
 
 @inline

@@ -24,7 +24,7 @@ import { lruHit } from "./lru";
 import { addNotice, takeCredit } from "./readNotices";
 import { AGE_MAX, AGE_TARGET, ageOfStamp, clampAge, stampOfAge } from "./recency";
 import { REGION_PROTECTED, REGION_WINDOW } from "./regions";
-import { S3FIFO_FREQUENCY_MAX } from "./s3fifo";
+import { S3FIFO_FREQUENCY_MAX, s3fifoFrequency } from "./s3fifo";
 import { sketchAdd, sketchFrequency } from "./sketch";
 import { tinylfuAccess, tinylfuScore, tinylfuStateOfScore } from "./tinylfu";
 
@@ -38,7 +38,7 @@ export function usageOf(hash: u64, item: u32): u32 {
   if (policy == POLICY_LFU) return lfuFrequency(itemPolicyState(item));
   if (policy == POLICY_TINYLFU) return sketchFrequency(hash);
   if (policy != POLICY_S3FIFO) return 1;
-  return itemPolicyState(item) | (poolOfItem(item) == POOL_MAIN ? USAGE_MAIN : 0);
+  return s3fifoFrequency(item) | (poolOfItem(item) == POOL_MAIN ? USAGE_MAIN : 0);
 }
 
 /** Whether the policy would keep a live item in preference to one that was only written. */
@@ -48,12 +48,13 @@ export function isInUse(item: u32): bool {
   if (policy == POLICY_LRU) return u64(ageOfStamp(state)) < AGE_TARGET / 2;
   if (policy == POLICY_LFU) return lfuFrequency(state) != 0;
   if (policy == POLICY_TINYLFU) return regionOf(state) == REGION_PROTECTED;
-  return state != 0 || (policy == POLICY_S3FIFO && poolOfItem(item) == POOL_MAIN);
+  return policy == POLICY_S3FIFO && (s3fifoFrequency(item) != 0 || poolOfItem(item) == POOL_MAIN);
 }
 
 /** Reports a hit that has changed the policy state from `before`, unless the change is slight. */
 export function reportChange(hash: u64, item: u32, before: u32): void {
   const changed = before ^ itemPolicyState(item);
+  if (policy == POLICY_S3FIFO && s3fifoFrequency(item) == 0) return;
   if (policy == POLICY_LRU && changed >> LRU_STAMP_SHIFT == 0) return;
   if (policy == POLICY_TINYLFU && regionOf(before) != REGION_WINDOW) {
     if (changed >> TINYLFU_STAMP_SHIFT == 0) return;
@@ -83,14 +84,14 @@ export function applyUsage(hash: u64, at: u32, entry: u64, usage: u32): void {
 function applyToS3fifo(hash: u64, at: u32, entry: u64, usage: u32): void {
   const item = entryItem(entry);
   const sent = min<u32>(usage & USAGE_FREQUENCY, S3FIFO_FREQUENCY_MAX);
-  let frequency = max<u32>(itemPolicyState(item), sent);
+  let frequency = max<u32>(s3fifoFrequency(item), sent);
   if ((usage & USAGE_MAIN) != 0 && poolOfItem(item) != POOL_MAIN) {
     const isSimple = (itemFlags(item) & ITEM_SPECIAL_FLAGS) == 0 && !isTentative(entry);
     const reserve = survivorReserve();
     if (isSimple && relocateItem(item, hash, at, entry, CURSOR_MAIN, reserve, 0, u8(sent))) return;
     frequency = max<u32>(frequency, 1);
   }
-  store<u8>(item, u8(frequency), ITEM_POLICY_STATE);
+  if (frequency != 0) store<u8>(item, u8(frequency), ITEM_POLICY_STATE);
 }
 
 /**
@@ -98,7 +99,7 @@ function applyToS3fifo(hash: u64, at: u32, entry: u64, usage: u32): void {
  * clocks, so that a restart can restore it. The lowest rank is evicted first.
  */
 export function rankOf(item: u32): u32 {
-  if (policy == POLICY_S3FIFO) return (itemPolicyState(item) << 1) | (poolOfItem(item) & 1);
+  if (policy == POLICY_S3FIFO) return (s3fifoFrequency(item) << 1) | (poolOfItem(item) & 1);
   if (policy == POLICY_LRU) return AGE_MAX - clampAge(item);
   return policy == POLICY_TINYLFU ? tinylfuScore(item) : itemPolicyState(item);
 }

@@ -200,6 +200,19 @@ describeBuilds('a full arena', (open) => {
     expect([rig.get('early'), rig.get('late')]).toEqual([undefined, 'v']);
   });
 
+  test.each([
+    { reads: 20, pauseMs: 0 },
+    { reads: 1, pauseMs: 1000 },
+  ])('s3fifo keeps a new key with $reads reads after $pauseMs ms', ({ reads, pauseMs }) => {
+    const rig = open({ memoryBytes: MIB, segmentBytes: 4096 });
+    fill(rig, 0, 4000, 300);
+    rig.set('session', 'v');
+    rig.nowMs += pauseMs;
+    for (let read = 0; read < reads; read++) rig.get('session');
+    fill(rig, 4000, 8000, 300);
+    expect(rig.get('session')).toBe('v');
+  });
+
   test('s3fifo has a higher hit ratio than fifo on a workload with scans', () => {
     const memory = { memoryBytes: MIB, segmentBytes: 4096 };
     const s3fifo = hitRatio(open({ ...memory, policy: 's3fifo' }), withScans(60_000));

@@ -117,6 +117,24 @@ describe('the direct path', () => {
     expect(cache.get('brief')).toBeUndefined();
   });
 
+  test.each(POLICIES)('%s keeps new sessions in use instead of dead pages', (policy) => {
+    const cache = open({ policy });
+    const page = new Uint8Array(1000);
+    for (let n = 0; n < 20_000; n++) {
+      cache.set(`old ${n}`, page);
+      cache.get(`old ${n}`);
+    }
+    const sessions = Array.from({ length: 20 }, (_, n) => `session ${n}`);
+    for (const key of sessions) cache.set(key, 'v');
+    // A policy that counts reads rightly needs more of them than the pages have had.
+    for (let reads = policy.endsWith('lfu') ? 200 : 1; reads > 0; reads--) {
+      nowMs += 1000;
+      for (const key of sessions) cache.get(key);
+    }
+    for (let n = 0; n < 2000; n++) cache.set(`new ${n}`, page);
+    expect(sessions.filter((key) => cache.get(key) === undefined)).toEqual([]);
+  });
+
   test('counts a TTL from the time 0, where the fake clock of node:test starts', () => {
     const cache = open();
     const realMs = nowMs;
