@@ -1,6 +1,6 @@
 /**
  * Reads the common WebSocket frame, a whole binary message, in place. `ws` copies it and unmasks it
- * byte by byte, which costs more than executing its requests. The large fragments of Orlop's client
+ * byte by byte, which costs more than executing its requests. The fragments that Orlop itself sends
  * are joined here too. All other frames (control, text, small fragments, too large or invalid) are
  * passed on unchanged, so `ws` still enforces RFC 6455.
  *
@@ -20,8 +20,10 @@ export const FIRST_BINARY = 0x02;
 export const CONTINUATION = 0x00;
 export const FINAL_CONTINUATION = 0x80;
 export const FINAL_PONG = 0x8a;
-/** The size of the client's fragments, and the least that is joined here, except for the last. */
+/** The size of the client's fragments. */
 export const FRAGMENT_BYTES = 1024 * 1024;
+/** The size of a node's fragments, and the least that is joined here, except for the last. */
+export const MIN_FRAGMENT_BYTES = 16_000;
 /** Values of the 7-bit length that announce a 16-bit or a 64-bit length. */
 export const LENGTH_16 = 126;
 export const LENGTH_64 = 127;
@@ -185,7 +187,7 @@ export class FrameFastPath {
     const isLast = bytes[at] === (isFirst ? FINAL_BINARY : FINAL_CONTINUATION);
     const isJoined =
       isLast ||
-      (bytes[at] === (isFirst ? FIRST_BINARY : CONTINUATION) && payloadBytes >= FRAGMENT_BYTES);
+      (bytes[at] === (isFirst ? FIRST_BINARY : CONTINUATION) && payloadBytes >= MIN_FRAGMENT_BYTES);
     if (
       !hasValidMask ||
       !isJoined ||

@@ -1,4 +1,6 @@
 /** Which server gets a socket. Uses real sockets and clients, and a thread that only records. */
+
+import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { connect, type Socket as TcpSocket } from 'node:net';
 import { text } from 'node:stream/consumers';
@@ -8,6 +10,7 @@ import { WebSocket } from 'ws';
 import { ignore } from '../../src/base/ignore.js';
 import { systemRandom } from '../../src/base/random.js';
 import { systemTimers, type Timers } from '../../src/base/timers.js';
+import { connect as connectClient } from '../../src/client/index.js';
 import { nodeSockets } from '../../src/client/nodeSocket.js';
 import { NO_CREDENTIALS } from '../../src/cluster/transport/peerCredentials.js';
 import { PeerLink } from '../../src/cluster/transport/peerLink.js';
@@ -17,8 +20,10 @@ import type { HttpExchange, RequestHead } from '../../src/server/http/exchange.j
 import { loadListener } from '../../src/server/listeners/chooseListener.js';
 import { NodeSocket } from '../../src/server/listeners/node/nodeSocket.js';
 import type { ServerThread } from '../../src/server/serverThread.js';
-import { makeAuthority, makeCertificate } from './support/certificates.js';
+import { tempDir } from '../support/tempDir.js';
+import { makeAuthority, makeCertificate, writeCertificate } from './support/certificates.js';
 import { HAS_NATIVE } from './support/listeners.js';
+import { startTemporaryServer } from './support/temporaryServer.js';
 
 const HOST = '127.0.0.1';
 const authority = await makeAuthority();
@@ -166,3 +171,22 @@ describe.runIf(HAS_NATIVE)('the native listener', () => {
     await expect.poll(() => state.sockets).toBe(0);
   });
 });
+
+it.runIf(HAS_NATIVE).each(['ws', 'wss'])(
+  'large values arrive whole once the buffers have used their allowance (%s)',
+  async (name) => {
+    const tls = name === 'wss' ? { ca } : undefined;
+    const flags = ['--listener', 'native', '--memory-limit', '256mb', '--max-value', '4mb'];
+    if (tls) flags.push(...writeCertificate(tempDir(), 'node', { cert, key }));
+    const { url } = await startTemporaryServer({ flags, tls });
+    for (let n = 0; n < 4; n++) {
+      const client = connectClient(url, { tls, timeoutMs: 60_000 });
+      onTestFinished(() => client.close());
+      const value = randomBytes(3_000_000 + n);
+      await client.set('large', value);
+      // Together they exceed the kernel's buffers, so that some wait in the node.
+      const copies = await Promise.all([1, 2, 3, 4].map(() => client.get<Uint8Array>('large')));
+      expect(copies.filter((copy) => copy && value.equals(copy))).toHaveLength(4);
+    }
+  },
+);

@@ -9,6 +9,7 @@ import { NodeServer } from './node/nodeServer.js';
 import { canHandOffSockets } from './socketHandOff.js';
 import { isBinding, type LoadFailure, loadBinding } from './uws/binding.js';
 import { NativeServer } from './uws/nativeServer.js';
+import { createSocketBuffers } from './uws/socketBuffers.js';
 import { loadSocketCalls } from './uws/socketCalls.js';
 
 /** Creates both sides of one kind of listener. */
@@ -39,7 +40,7 @@ async function loadNative(): Promise<ListenerFactory | LoadFailure> {
   const binding = await loadBinding();
   if (!isBinding(binding)) return binding;
   const createServer = (thread: ServerThread, tls?: TlsCredentials): SocketServer =>
-    new NativeServer({ binding, calls, thread }, tls);
+    new NativeServer({ binding, calls, thread, buffers: createSocketBuffers(thread.limits) }, tls);
   return {
     name: 'native',
     forMainThread(thread, tls) {

@@ -10,9 +10,8 @@ export interface Progress {
 }
 
 /**
- * A WebSocket, independent of the listener. The method names are those of uWebSockets.js, so that
- * its sockets need no wrapper on the response path. No method may be called after either side has
- * closed the socket.
+ * A WebSocket, independent of the listener. The method names are those of uWebSockets.js. No method
+ * may be called after either side has closed the socket.
  */
 export interface Socket {
   /**

@@ -8,12 +8,27 @@ import type { Connection } from '../../websocket/connection.js';
 import type { Initiator } from '../../websocket/handshake.js';
 import type { Socket } from '../../websocket/socket.js';
 
-/** A uWebSockets.js WebSocket. It satisfies `Socket` without a wrapper. */
+/** A uWebSockets.js WebSocket. */
 export interface UwsSocket extends Socket {
-  /** Set when the socket opens; undefined if the connection was rejected. */
-  connection: Connection | undefined;
+  sendFirstFragment(bytes: Uint8Array, isBinary: true): void;
+  sendFragment(bytes: Uint8Array): void;
+  sendLastFragment(bytes: Uint8Array): void;
+}
+
+/** The properties that `upgrade` gives a WebSocket. */
+export interface UserData {
+  /** Set when the socket opens. */
+  adapter: Adapter | undefined;
   readonly initiator: Initiator;
   readonly isPeerLink: boolean;
+}
+
+/** Receives the events of a WebSocket. */
+export interface Adapter {
+  readonly connection: Connection | undefined;
+  receive(message: Uint8Array, isBinary: boolean): void;
+  onDrain(): void;
+  onClose(): void;
 }
 
 /** Valid only until the request handler returns. */
@@ -33,7 +48,7 @@ export interface UwsResponse {
   end(body?: string | Uint8Array, closeConnection?: boolean): UwsResponse;
   close(): UwsResponse;
   upgrade(
-    userData: { connection: undefined; initiator: Initiator; isPeerLink: boolean },
+    userData: UserData,
     key: string,
     protocol: string,
     extensions: string,
@@ -50,11 +65,11 @@ export interface UwsBehavior {
   readonly idleTimeout: number;
   readonly sendPingsAutomatically: boolean;
   readonly upgrade: (response: UwsResponse, request: UwsRequest, context: unknown) => void;
-  readonly open: (socket: UwsSocket) => void;
-  readonly message: (socket: UwsSocket, message: ArrayBuffer, isBinary: boolean) => void;
-  readonly drain: (socket: UwsSocket) => void;
-  readonly pong: (socket: UwsSocket, payload: ArrayBuffer) => void;
-  readonly close: (socket: UwsSocket) => void;
+  readonly open: (socket: UwsSocket & UserData) => void;
+  readonly message: (socket: UserData, message: ArrayBuffer, isBinary: boolean) => void;
+  readonly drain: (socket: UserData) => void;
+  readonly pong: (socket: UserData, payload: ArrayBuffer) => void;
+  readonly close: (socket: UserData) => void;
 }
 
 /** The sockets and routes of one thread. */

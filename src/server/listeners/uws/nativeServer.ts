@@ -6,22 +6,19 @@
 import type { Socket } from 'node:net';
 import type { Timer } from '../../../base/timers.js';
 import type { TlsCredentials } from '../../../security/tlsFiles.js';
-import type { ServerThread } from '../../serverThread.js';
 import { type Purpose, purposeOfPlainText, purposeOfTls } from '../firstBytes.js';
 import type { SocketServer } from '../listener.js';
 import { NodeServer } from '../node/nodeServer.js';
-import type { UwsApp, UwsBinding } from './binding.js';
+import type { UwsApp } from './binding.js';
 import type { SocketCalls } from './socketCalls.js';
-import { createApp } from './uwsApp.js';
+import { type AppDeps, createApp } from './uwsApp.js';
 
 /** Node cannot wait for bytes without reading them, so a silent socket is polled for this long. */
 const MAX_WAIT_MS = 1000;
 const MAX_POLL_INTERVAL_MS = 16;
 
-export interface NativeServerDeps {
-  readonly binding: UwsBinding;
+export interface NativeServerDeps extends AppDeps {
   readonly calls: SocketCalls;
-  readonly thread: ServerThread;
 }
 
 export class NativeServer implements SocketServer {
@@ -37,7 +34,7 @@ export class NativeServer implements SocketServer {
   /** Throws `InputError` if `tls` cannot be used. */
   constructor(deps: NativeServerDeps, tls?: TlsCredentials) {
     this.#deps = deps;
-    this.#app = createApp(deps.binding, deps.thread, tls);
+    this.#app = createApp(deps, tls);
     this.#node = new NodeServer(deps.thread, tls);
     this.#purposeOf = tls === undefined ? purposeOfPlainText : purposeOfTls;
   }
@@ -80,7 +77,7 @@ export class NativeServer implements SocketServer {
   }
 
   replaceTls(tls: TlsCredentials): void {
-    const app = createApp(this.#deps.binding, this.#deps.thread, tls);
+    const app = createApp(this.#deps, tls);
     this.#node.replaceTls(tls);
     this.#earlierApps.push(this.#app);
     this.#app = app;

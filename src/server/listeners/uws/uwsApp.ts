@@ -1,5 +1,5 @@
 /** A uWebSockets.js app that serves WebSockets, and no other HTTP request. */
-import { type Limits, maxUnreadBytes } from '../../../pipeline/limits.js';
+import type { Limits } from '../../../pipeline/limits.js';
 import { SOCKET_PATH, SUBPROTOCOL } from '../../../protocol/wire.js';
 import { PEER_LINK_HEADER, type RemoteEndpoint } from '../../../security/remoteEndpoint.js';
 import type { TlsCredentials } from '../../../security/tlsFiles.js';
@@ -9,14 +9,21 @@ import { NO_SUBPROTOCOL, offersSubprotocol } from '../../http/subprotocol.js';
 import type { ServerThread } from '../../serverThread.js';
 import { statusLine } from '../rejectUpgrade.js';
 import type {
+  UserData,
   UwsApp,
   UwsBehavior,
   UwsBinding,
   UwsRequest,
   UwsResponse,
-  UwsSocket,
 } from './binding.js';
+import { NativeSocket, type SocketBuffers } from './nativeSocket.js';
 import { createSslApp } from './sslApp.js';
+
+export interface AppDeps {
+  readonly binding: UwsBinding;
+  readonly thread: ServerThread;
+  readonly buffers: SocketBuffers;
+}
 
 /**
  * uWebSockets.js drops a connection without a close code if a message exceeds its limit. Its limit
@@ -76,7 +83,7 @@ function upgrade(
   const admission = thread.admit(head, isPeerLink);
   if ('reply' in admission) reject(response, admission.reply);
   else if (offersSubprotocol(request.getHeader('sec-websocket-protocol'))) {
-    const userData = { connection: undefined, initiator: admission.initiator, isPeerLink };
+    const userData = { adapter: undefined, initiator: admission.initiator, isPeerLink };
     response.upgrade(userData, request.getHeader('sec-websocket-key'), SUBPROTOCOL, '', context);
   } else reject(response, NO_SUBPROTOCOL);
 }
@@ -91,12 +98,12 @@ function idleSeconds({ frameTimeoutMs }: Limits): number {
 }
 
 /** The handlers must not throw: an exception inside uWebSockets.js kills the process. */
-function createBehavior(binding: UwsBinding, thread: ServerThread): UwsBehavior {
+function createBehavior({ binding, thread, buffers }: AppDeps): UwsBehavior {
   const { maxFrameBytes } = thread.limits;
   return {
     compression: binding.DISABLED,
     maxPayloadLength: Math.min(2 ** 32 - 1, maxFrameBytes * PAYLOAD_FACTOR),
-    maxBackpressure: maxUnreadBytes(thread.limits),
+    maxBackpressure: buffers.maxBufferedBytes,
     closeOnBackpressureLimit: false,
     idleTimeout: idleSeconds(thread.limits),
     // `Timeouts` pings sooner, unless the frame timeout exceeds the maximum idle timeout.
@@ -105,15 +112,17 @@ function createBehavior(binding: UwsBinding, thread: ServerThread): UwsBehavior 
       thread.guard(() => upgrade(thread, response, request, context)),
     open: (socket) =>
       thread.guard(() => {
-        socket.connection = thread.open(socket, socket.initiator, socket.isPeerLink);
+        const adapter = new NativeSocket(socket, buffers);
+        socket.adapter = adapter;
+        adapter.connection = thread.open(adapter, socket.initiator, socket.isPeerLink);
       }),
     message: (socket, message, isBinary) => receive(thread, socket, message, isBinary),
-    drain: (socket) => thread.guard(() => socket.connection?.onDrain()),
+    drain: (socket) => thread.guard(() => socket.adapter?.onDrain()),
     pong: (socket, payload) =>
-      thread.guard(() => socket.connection?.receivePong(new Uint8Array(payload))),
+      thread.guard(() => socket.adapter?.connection?.receivePong(new Uint8Array(payload))),
     close: (socket) => {
       thread.reserve.removeSocket();
-      thread.guard(() => onSocketClose(socket));
+      thread.guard(() => socket.adapter?.onClose());
     },
   };
 }
@@ -121,29 +130,20 @@ function createBehavior(binding: UwsBinding, thread: ServerThread): UwsBehavior 
 /** The hot path: no closure, and no allocation except the view needed for copying. */
 function receive(
   thread: ServerThread,
-  socket: UwsSocket,
+  socket: UserData,
   message: ArrayBuffer,
   isBinary: boolean,
 ): void {
-  const connection = socket.connection;
-  if (connection === undefined) return;
   try {
-    if (isBinary) connection.receive(new Uint8Array(message));
-    else connection.receiveText();
+    socket.adapter?.receive(new Uint8Array(message), isBinary);
   } catch (error) {
     thread.fail(error);
   }
 }
 
-function onSocketClose(socket: UwsSocket): void {
-  const connection = socket.connection;
-  if (connection === undefined) return;
-  socket.connection = undefined;
-  connection.onClose();
-}
-
 /** Throws `InputError` if `tls` cannot be used. */
-export function createApp(binding: UwsBinding, thread: ServerThread, tls?: TlsCredentials): UwsApp {
+export function createApp(deps: AppDeps, tls?: TlsCredentials): UwsApp {
+  const { binding, thread } = deps;
   const count = (response: UwsResponse, change: number): void => {
     if (change < 0) thread.reserve.removeSocket();
     else {
@@ -154,6 +154,6 @@ export function createApp(binding: UwsBinding, thread: ServerThread, tls?: TlsCr
   };
   return (tls === undefined ? binding.App() : createSslApp(binding, tls))
     .filter(count)
-    .ws(SOCKET_PATH, createBehavior(binding, thread))
+    .ws(SOCKET_PATH, createBehavior(deps))
     .any('/*', (response) => reject(response, NOT_AN_UPGRADE));
 }
