@@ -1,4 +1,4 @@
-/** Renders the tables in `docs/reference/ansible.md` from the roles' specifications and defaults. */
+/** Renders the tables in `docs/reference/ansible.md` from the roles' own files. */
 import { parse } from 'yaml';
 import { markdownTable } from '../../../bench/tables/page.js';
 import { sourceAt, sourcesMatching } from './sources.js';
