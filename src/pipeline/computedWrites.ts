@@ -156,22 +156,28 @@ export class ComputedWrites implements Stage {
     return this.#deps.deliver(session, responses, closeCode);
   }
 
-  /** Like `Executor.submit`. */
-  submit(session: Session, frame: Uint8Array): void {
+  /** Like `Executor.submit`. With `mayRespond`, a client may get responses during this call. */
+  submit(session: Session, frame: Uint8Array, mayRespond = false): void {
     if (session.deferredBytes === 0 && this.#plainLength(frame) === frame.length)
       this.#deps.executor.submit(session, frame);
     else {
-      const at = this.#runAtOnce(session, frame);
+      const at = session.isPeer || mayRespond ? this.#runAtOnce(session, frame) : 0;
       if (at < frame.length) this.#divert(session, copyBytes(frame, at));
     }
   }
 
-  /** A peer's leading calls need no turn while the core can finish them. Returns their end. */
+  /** Leading calls need no turn while the core can finish them. Returns their end. */
   #runAtOnce(session: Session, frame: Uint8Array): number {
-    const isFirst = session.isPeer && !session.execution.held && !this.#backlogs.has(session);
+    const isFirst = !session.execution.held && !this.#backlogs.has(session);
     if (!isFirst || !isCall(frame[REQUEST_OPCODE_AT] as number) || !isWellFramed(frame, 0))
       return 0;
-    return this.#calls?.runAtOnce(session, frame) ?? 0;
+    if (session.isPeer) return this.#calls?.runAtOnce(session, frame) ?? 0;
+    const { turns, clock } = this.#deps;
+    if (session.hasUnexecutedFrames || !turns.isFree) return 0;
+    const startMs = clock.monotonicMs();
+    const end = this.#calls?.runAtOnce(session, frame) ?? 0;
+    turns.charge(userOf(session.principal), session, clock.monotonicMs() - startMs);
+    return end;
   }
 
   /** Like `Executor.whenExecuted`, and also waits for the requests that this stage has taken. */

@@ -227,7 +227,8 @@ export class Pipeline {
     if (tracker) inbox?.onArrival(tracker, frame, this.#executor.tickMs);
     if (inbox) this.showToMonitor(session, frame);
     const local = this.#runRequestStages(session, authorize(session, frame, isRateCounted));
-    if (local !== undefined) this.submitLocal(session, local);
+    // The other protocols submit from within deliveries, and expect no response before they return.
+    if (local !== undefined) this.submitLocal(session, local, session.protocol === 'websocket');
     inbox?.copyArriving();
   }
 
@@ -348,9 +349,9 @@ export class Pipeline {
   }
 
   /** Executes a frame on this node's store. Only the core's permission mask checks it. */
-  submitLocal(session: Session, frame: Uint8Array): void {
+  submitLocal(session: Session, frame: Uint8Array, mayRespond = false): void {
     this.#logStage?.submitted?.(session, frame);
-    this.#computed.submit(session, frame);
+    this.#computed.submit(session, frame, mayRespond);
   }
 
   /** See `Executor.whenExecuted`. */

@@ -105,11 +105,11 @@ export function isLocalFrame(
   for (let at = from; at <= end; ) {
     const opcode = frame[at + REQUEST_OPCODE_AT] as number;
     if (isRouted(opcode)) {
+      if (hasUnmetWatermarks || opcode === OP_READ_CALL || !isBlind(frame, at, opcode))
+        return false;
       const needsMaster = choosesOwners && !isRead(opcode);
       if (needsMaster && !canServeAlone(view, frame, at, true)) return false;
       if (!needsMaster && !isLocalReplica(view, frame, at, isPeer || ownsAll)) return false;
-      if (hasUnmetWatermarks) return false;
-      if (opcode === OP_READ_CALL || !isBlind(frame, at, opcode)) return false;
     } else if (opcode === OP_CHECK_WATERMARK || opcode === OP_CLOCK || opcode === OP_INDIRECT)
       return false;
     else if (isPeer ? isFutureWrite(frame, at, limitMs) : opcode === OP_CLEAR) return false;
