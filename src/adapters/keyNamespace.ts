@@ -109,14 +109,13 @@ export class KeyNamespace {
     name: string,
     value: unknown,
     ttlMs: number | undefined,
-    { keepInOutage, ...conditions }: WriteOptions = {},
+    { keepInOutage, ifPresent, ifVersion }: WriteOptions = {},
   ): Promise<boolean> {
-    const { ifPresent, ifVersion } = conditions;
     if ((ifPresent || ifVersion !== undefined) && this.backlog.has(name)) return false;
     const write =
       ttlMs !== undefined && ttlMs <= 0
         ? this.client.del(this.key(name), { ifVersion })
-        : this.client.set(this.key(name), value, { ...conditions, ttl: ttlOf(ttlMs) });
+        : this.client.set(this.key(name), value, { ifPresent, ifVersion, ttl: ttlOf(ttlMs) });
     try {
       return await this.backlog.supersede(name, write);
     } catch (error) {

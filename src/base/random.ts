@@ -10,10 +10,19 @@ export interface Random {
 
 /** The most bytes `getRandomValues` fills in one call. */
 const QUOTA_BYTES = 65_536;
+/** Ids and tokens are this short, and come from the pool of words. */
+const MAX_POOLED_BYTES = 16;
 const TWO_32 = 2 ** 32;
 
 function secureBytes(length: number): Uint8Array<ArrayBuffer> {
   const bytes = new Uint8Array(length);
+  if (length <= MAX_POOLED_BYTES) {
+    for (let at = 0, word = 0; at < length; at++, word >>>= 8) {
+      if (at % 4 === 0) word = secureWord();
+      bytes[at] = word;
+    }
+    return bytes;
+  }
   for (let at = 0; at < length; at += QUOTA_BYTES) {
     globalThis.crypto.getRandomValues(bytes.subarray(at, at + QUOTA_BYTES));
   }

@@ -1,24 +1,41 @@
 /**
  * Many timers on one real timer, for timeouts that are nearly always cancelled. Starting and
- * cancelling one only changes a set. None of them keeps the process alive.
+ * cancelling one only changes a list. None of them keeps the process alive.
  */
 import type { Clock } from './clock.js';
+import { ignore } from './ignore.js';
 import type { Timer, Timers } from './timers.js';
 
+/** A member of a circular list. A `Set` would keep cancelled timers alive (see `ChurnMap`). */
 class SharedTimer implements Timer {
   dueMs = 0;
-  readonly queue: Set<SharedTimer>;
+  previous: SharedTimer = this;
+  next: SharedTimer = this;
   readonly task: () => void;
   readonly repeats: boolean;
 
-  constructor(queue: Set<SharedTimer>, task: () => void, repeats: boolean) {
-    this.queue = queue;
+  constructor(task: () => void, repeats: boolean) {
     this.task = task;
     this.repeats = repeats;
   }
 
+  get isListed(): boolean {
+    return this.next !== this;
+  }
+
+  /** Makes it the last of the list that starts after `head`. */
+  appendTo(head: SharedTimer): void {
+    this.previous = head.previous;
+    this.next = head;
+    head.previous.next = this;
+    head.previous = this;
+  }
+
   cancel(): void {
-    this.queue.delete(this);
+    this.previous.next = this.next;
+    this.next.previous = this.previous;
+    this.previous = this;
+    this.next = this;
   }
 
   unref(): Timer {
@@ -29,8 +46,8 @@ class SharedTimer implements Timer {
 export class SharedTimers implements Timers {
   readonly #clock: Clock;
   readonly #timers: Timers;
-  /** By delay. Timers of one delay are due in the order in which they were started. */
-  readonly #queues = new Map<number, Set<SharedTimer>>();
+  /** By delay, the head of a list. Timers of one delay are due in the order in which they were started. */
+  readonly #queues = new Map<number, SharedTimer>();
   #timer: Timer | undefined;
   #armedForMs = Number.POSITIVE_INFINITY;
 
@@ -54,13 +71,13 @@ export class SharedTimers implements Timers {
   #start(delayMs: number, task: () => void, repeats: boolean): Timer {
     let queue = this.#queues.get(delayMs);
     if (queue === undefined) {
-      queue = new Set();
+      queue = new SharedTimer(ignore, false);
       this.#queues.set(delayMs, queue);
     }
-    const timer = new SharedTimer(queue, task, repeats);
+    const timer = new SharedTimer(task, repeats);
     const nowMs = this.#clock.monotonicMs();
     timer.dueMs = nowMs + delayMs;
-    queue.add(timer);
+    timer.appendTo(queue);
     this.#arm(timer.dueMs, nowMs);
     return timer;
   }
@@ -79,8 +96,9 @@ export class SharedTimers implements Timers {
     const due: SharedTimer[] = [];
     let nextMs = Number.POSITIVE_INFINITY;
     for (const [delayMs, queue] of this.#queues) {
-      if (queue.size === 0) this.#queues.delete(delayMs);
-      for (const timer of queue) {
+      if (!queue.isListed) this.#queues.delete(delayMs);
+      for (let timer = queue.next, next = timer; timer !== queue; timer = next) {
+        next = timer.next;
         if (timer.dueMs > nowMs) {
           nextMs = Math.min(nextMs, timer.dueMs);
           break;
@@ -88,15 +106,19 @@ export class SharedTimers implements Timers {
         due.push(timer);
         if (!timer.repeats) continue;
         timer.dueMs = nowMs + delayMs;
-        queue.delete(timer);
-        queue.add(timer);
+        nextMs = Math.min(nextMs, timer.dueMs);
+        timer.cancel();
+        timer.appendTo(queue);
       }
     }
     this.#timer = undefined;
     this.#armedForMs = Number.POSITIVE_INFINITY;
     this.#arm(nextMs, nowMs);
     // An earlier task may have cancelled a later one.
-    for (const timer of due)
-      if (timer.repeats ? timer.queue.has(timer) : timer.queue.delete(timer)) timer.task();
+    for (const timer of due) {
+      if (!timer.isListed) continue;
+      if (!timer.repeats) timer.cancel();
+      timer.task();
+    }
   }
 }

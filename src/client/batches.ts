@@ -9,8 +9,8 @@ import { checkKey, delRequest, getRequest, setRequest } from '../protocol/reques
 import type { ResponseReader } from '../protocol/responseReader.js';
 import { readApplied } from '../protocol/results.js';
 import type { TagSnapshot } from '../protocol/taggedEntry.js';
-import { checkValue } from '../protocol/value.js';
-import { OP_DELETE, OP_GET, OP_SET } from '../protocol/wire.js';
+import { checkValue, encodeValue, encodingOf, PackedValue } from '../protocol/value.js';
+import { ENCODING_MSGPACK, OP_DELETE, OP_GET, OP_SET } from '../protocol/wire.js';
 import type { Batch } from './batchCall.js';
 import type { Reads } from './caching/reads.js';
 import { mayBeTagged } from './caching/tags.js';
@@ -18,6 +18,8 @@ import type { View } from './view.js';
 
 /** Tagged entries that are read at once. With 255 tags each, they fit the default call queue. */
 const TAGGED_SLICE = 1000;
+/** Checking a value costs as much as encoding it. Beyond this, they are encoded as they are sent. */
+const MAX_PACKED_BYTES = 1024 * 1024;
 
 type Name = Parameters<View['key']>[0];
 type Entry = readonly [Name, unknown];
@@ -126,11 +128,18 @@ export function setBatch(
   view: View,
 ): WriteBatch {
   const values: unknown[] = [];
+  let packedBytes = 0;
   const keys = validateAll(entries, ([name, value]) => {
     const key = checkKey(view.key(name));
     const encoded = view.codec.encode(value);
-    checkValue(encoded);
-    values.push(encoded);
+    if (encodingOf(encoded) !== ENCODING_MSGPACK || packedBytes > MAX_PACKED_BYTES) {
+      checkValue(encoded);
+      values.push(encoded);
+    } else {
+      const packed = new PackedValue(encodeValue(encoded) as Uint8Array);
+      packedBytes += packed.bytes.length;
+      values.push(packed);
+    }
     return key;
   });
   return new WriteBatch(OP_SET, keys, (key, index) => setRequest(key, values[index], options));

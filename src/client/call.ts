@@ -86,16 +86,16 @@ export interface CallPolicy {
   /** Whether the call may be resent even if it may have run: a read, or with `retryWrites`. */
   readonly idempotent: boolean;
   /** Whether the caller has a fallback, and so prefers an error to waiting for a failed node. */
-  readonly failFast?: boolean;
+  readonly failFast?: boolean | undefined;
   /** In a cluster, routes a single request to the owners with this role, whatever its opcode. */
-  readonly intent?: 'read' | 'write';
+  readonly intent?: 'read' | 'write' | undefined;
   /** In a cluster, called with the name of each node that a single request is given to. */
-  readonly onAttempt?: (node: string | undefined) => void;
+  readonly onAttempt?: ((node: string | undefined) => void) | undefined;
   /**
    * In a cluster, called while a single request is pending, and the master of its key is
    * disconnected or has been declared dead.
    */
-  readonly onMasterLost?: () => void;
+  readonly onMasterLost?: (() => void) | undefined;
   readonly contact?: LastContact | undefined;
   /** The database of its keys, unless that is the client's. */
   readonly database?: number | undefined;
@@ -116,5 +116,20 @@ export function keysOf({ opcode, key, value }: Request): readonly Key[] | undefi
   return key === undefined ? [] : [key];
 }
 
-export const AT_MOST_ONCE: CallPolicy = { level: LEVEL_DEFAULT, idempotent: false };
-export const IDEMPOTENT: CallPolicy = { level: LEVEL_DEFAULT, idempotent: true };
+/** Like a spread, which would give each policy a hidden class of its own and slow down all calls. */
+export function changePolicy(policy: CallPolicy, changes: Partial<CallPolicy>): CallPolicy {
+  return {
+    level: changes.level ?? policy.level,
+    idempotent: changes.idempotent ?? policy.idempotent,
+    failFast: changes.failFast ?? policy.failFast,
+    intent: changes.intent ?? policy.intent,
+    onAttempt: changes.onAttempt ?? policy.onAttempt,
+    onMasterLost: changes.onMasterLost ?? policy.onMasterLost,
+    contact: changes.contact ?? policy.contact,
+    database: changes.database ?? policy.database,
+    counters: changes.counters ?? policy.counters,
+  };
+}
+
+export const AT_MOST_ONCE = changePolicy({ level: LEVEL_DEFAULT, idempotent: false }, {});
+export const IDEMPOTENT = changePolicy(AT_MOST_ONCE, { idempotent: true });

@@ -109,9 +109,9 @@ export class Client<V = unknown> extends Keyspace<V> {
    */
   lock(name: Key, options?: LockOptions): Promise<Lock> {
     const { tracer, lockDeps } = this.#shared;
-    const deps = { ...lockDeps, contact: {} };
-    return traced(tracer, 'lock', { key: name, contact: deps.contact }, () =>
-      acquireLock(deps, name, options),
+    const contact = {};
+    return traced(tracer, 'lock', { key: name, contact }, () =>
+      acquireLock(lockDeps, name, options, contact),
     );
   }
 

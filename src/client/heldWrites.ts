@@ -4,7 +4,7 @@
  * in turn, until it has been sent.
  */
 import { untilAborted } from '../base/abort.js';
-import { ignore } from '../base/ignore.js';
+import { ChurnMap } from '../base/churnMap.js';
 import { withResolvers } from '../base/promises.js';
 import type { Runtime } from '../base/runtime.js';
 import type { Key } from '../protocol/apiTypes.js';
@@ -23,7 +23,7 @@ interface Limits {
 export class HeldWrites {
   readonly #deps: Pick<Runtime, 'clock' | 'timers'>;
   /** By `mapKeyOf`: resolves when the last call that holds the key has been sent or has failed. */
-  readonly #tails = new Map<string, Promise<void>>();
+  readonly #tails = new ChurnMap<string, Promise<void>>();
   #isSending = false;
 
   constructor(deps: Pick<Runtime, 'clock' | 'timers'>) {
@@ -39,8 +39,10 @@ export class HeldWrites {
     if (this.isEmpty || this.#isSending) return false;
     if (keys === undefined) return true;
     // The held writes wait for the keys of tags.
-    const names = keys.map(mapKeyOf).filter((name) => !name.startsWith(TAG_KEY_PREFIX));
-    return names.some((name) => this.#tails.has(name) || this.#tails.has(ALL));
+    return keys.some((key) => {
+      const name = mapKeyOf(key);
+      return !name.startsWith(TAG_KEY_PREFIX) && (this.#tails.has(name) || this.#tails.has(ALL));
+    });
   }
 
   /**
@@ -55,21 +57,23 @@ export class HeldWrites {
   ): Promise<T> {
     const { clock, timers } = this.#deps;
     const deadlineMs = clock.monotonicMs() + timeoutMs;
-    const sent = withResolvers<void>();
-    const earlier = this.#enqueue(keys?.map(mapKeyOf), sent.promise);
-    const turn = withResolvers<[R, unknown]>();
-    Promise.all([ready, earlier]).then(turn.resolve, turn.reject);
+    const names = keys?.map(mapKeyOf);
+    const earlier = this.#earlierThan(names);
+    const release = this.#claim(names ?? [ALL], earlier);
+    const turn = withResolvers<R>();
+    const due = earlier === undefined ? ready : Promise.all([ready, earlier]).then(([it]) => it);
+    Promise.resolve(due).then(turn.resolve, turn.reject);
     const timer = timers.after(timeoutMs, () =>
       turn.reject(new TimeoutError(`not sent within ${timeoutMs} ms`)),
     );
     try {
-      const [result] = await untilAborted(turn.promise, signal);
+      const result = await untilAborted(turn.promise, signal);
       this.#isSending = true;
       return send(Math.max(1, Math.ceil(deadlineMs - clock.monotonicMs())), result);
     } finally {
       this.#isSending = false;
       timer.cancel();
-      sent.resolve();
+      release();
     }
   }
 
@@ -78,19 +82,23 @@ export class HeldWrites {
     return Promise.all(new Set(this.#tails.values()));
   }
 
-  /** Returns the promise for the earlier calls. */
-  #enqueue(names: readonly string[] | undefined, sent: Promise<void>): Promise<unknown> {
+  /** Resolves when the calls that hold any of the keys have been sent. Undefined without any. */
+  #earlierThan(names: readonly string[] | undefined): Promise<unknown> | undefined {
+    if (names === undefined) return this.whenSent();
     const tails = this.#tails;
-    const earlier =
-      names === undefined
-        ? this.whenSent()
-        : Promise.all(new Set([ALL, ...names].map((name) => tails.get(name))));
-    const own = names ?? [ALL];
-    const tail = Promise.all([earlier, sent]).then(ignore);
-    for (const name of own) tails.set(name, tail);
-    void tail.then(() => {
-      for (const name of own) if (tails.get(name) === tail) tails.delete(name);
-    });
-    return earlier;
+    if (!tails.has(ALL) && !names.some((name) => tails.has(name))) return undefined;
+    return Promise.all(new Set([ALL, ...names].map((name) => tails.get(name))));
+  }
+
+  /** Holds the keys until the result is called, and `earlier` has resolved. */
+  #claim(names: readonly string[], earlier: Promise<unknown> | undefined): () => void {
+    const tails = this.#tails;
+    const { promise: tail, resolve } = withResolvers<void>();
+    for (const name of names) tails.set(name, tail);
+    const free = (): void => {
+      for (const name of names) if (tails.get(name) === tail) tails.delete(name);
+      resolve();
+    };
+    return earlier === undefined ? free : () => void earlier.then(free);
   }
 }

@@ -10,6 +10,7 @@
  *   sequences   [ 4    | -    | 2    | 3    ]     write order
  *   free        [ 1 ]                             stack of unused slots
  */
+import { ChurnMap } from '../base/churnMap.js';
 import { isLockWait } from '../protocol/lock.js';
 import type { Request } from '../protocol/request.js';
 import type { Call } from './call.js';
@@ -35,7 +36,9 @@ export class InFlightTable {
   #count = 0;
   #bytes = 0;
   /** For each lock wait, by id, the monotonic time after which its response is overdue. */
-  readonly #overdueMs = new Map<number, number>();
+  readonly #overdueMs = new ChurnMap<number, number>();
+  /** At most the earliest of these, so that a request need not look at all of them. */
+  #noneOverdueUntilMs = Number.POSITIVE_INFINITY;
   readonly #graceMs: number;
 
   /** `graceMs` is how long after the end of its hold a response may take. */
@@ -76,15 +79,21 @@ export class InFlightTable {
 
   /** A node holds the response to a lock wait on purpose, which is no sign of a failure. */
   recordHold({ id, opcode, flags = 0, limit = 0 }: Request, nowMs: number): void {
-    if (isLockWait(opcode, flags)) this.#overdueMs.set(id, nowMs + limit + this.#graceMs);
+    if (!isLockWait(opcode, flags)) return;
+    const overdueMs = nowMs + limit + this.#graceMs;
+    this.#overdueMs.set(id, overdueMs);
+    this.#noneOverdueUntilMs = Math.min(this.#noneOverdueUntilMs, overdueMs);
   }
 
   /** Whether a request is in flight that a healthy node would respond to at once. */
   awaitsResponse(nowMs: number): boolean {
     if (this.#overdueMs.size === 0) return this.#count > 0;
-    let held = 0;
-    for (const overdueMs of this.#overdueMs.values()) if (nowMs < overdueMs) held++;
-    return this.#count > held;
+    if (this.#count > this.#overdueMs.size) return true;
+    if (nowMs < this.#noneOverdueUntilMs) return false;
+    this.#noneOverdueUntilMs = Number.POSITIVE_INFINITY;
+    for (const overdueMs of this.#overdueMs.values())
+      this.#noneOverdueUntilMs = Math.min(this.#noneOverdueUntilMs, overdueMs);
+    return nowMs >= this.#noneOverdueUntilMs;
   }
 
   /** Marks all requests so far as sent: the node may have run them. */

@@ -4,8 +4,9 @@ import { checkOptions, optionNames } from '../protocol/arguments.js';
 import { InvalidArgumentError } from '../protocol/errors.js';
 import { CALL_OPTIONS, pingRequest, scanRequest } from '../protocol/requestBuilders.js';
 import { literalPrefixOf, MAX_PATTERN_BYTES, matchesGlob } from '../protocol/resp/glob.js';
-import { readOk, readRawScanPage } from '../protocol/results.js';
+import { readOk, readScanPageViews } from '../protocol/results.js';
 import { textBytes } from '../protocol/text.js';
+import { changePolicy } from './call.js';
 import type { CallOptions } from './options.js';
 import type { Peer } from './routing/peer.js';
 import { scanCluster } from './routing/scan.js';
@@ -41,8 +42,8 @@ export async function* scanNames<K>(
   const fetchPage = async (peer: Peer, cursor?: bigint, failFast = false) => {
     const request = scanRequest(options, cursor);
     request.flags = (request.flags ?? 0) | flags;
-    const policy = { ...submitter.policy(call, true), failFast };
-    return submitter.submit(request, readRawScanPage, call, policy, peer);
+    const policy = changePolicy(submitter.policy(call, true), { failFast });
+    return submitter.submit(request, readScanPageViews, call, policy, peer);
   };
   const discover = (): Promise<void> => submitter.call(pingRequest, readOk, call, true);
   const nameAt = textBytes(view.prefix).length;

@@ -23,6 +23,7 @@ import type {
   TouchOptions,
   Ttl,
 } from '../protocol/apiTypes.js';
+import { copyBytes } from '../protocol/bytes.js';
 import type { Codec } from '../protocol/codec.js';
 import { BadRequestError } from '../protocol/errors.js';
 import type { Request } from '../protocol/request.js';
@@ -441,7 +442,7 @@ export abstract class Keyspace<V = unknown, K extends NamespaceKey = Key, In = V
 
   /** Like `scan`, but yields keys as bytes. */
   scanBytes(options?: KeyScanOptions): AsyncGenerator<Uint8Array, void, undefined> {
-    return scanNames(this.#view, options, (key) => key);
+    return scanNames(this.#view, options, copyBytes);
   }
 
   /** Like `Submitter.call`, but also invalidates pending `getOrSet` loads of the affected keys. */

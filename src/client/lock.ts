@@ -10,7 +10,8 @@
 
 import { onAbort } from '../base/abort.js';
 import { backoffMs } from '../base/backoff.js';
-import { sleep, type Timer } from '../base/timers.js';
+import type { SlotTable } from '../base/slotTable.js';
+import { sleep, type Timer, type Timers } from '../base/timers.js';
 import type { Key, Ttl } from '../protocol/apiTypes.js';
 import { checkOptions, optionNames, signalOf } from '../protocol/arguments.js';
 import { copyBytes } from '../protocol/bytes.js';
@@ -44,7 +45,7 @@ import {
 import type { Request } from '../protocol/request.js';
 import { checkKey, parseTtl } from '../protocol/requestBuilders.js';
 import { FIRST_ERROR, STATUS } from '../protocol/status.js';
-import { IDEMPOTENT, type LastContact } from './call.js';
+import { type CallPolicy, changePolicy, IDEMPOTENT, type LastContact } from './call.js';
 import type { ControlPath } from './controlPath.js';
 import type { Runtime } from './runtime.js';
 import type { ReadResult } from './singleCall.js';
@@ -65,14 +66,14 @@ export interface LockOptions {
 export interface LockDeps extends Pick<Runtime, 'clock' | 'timers' | 'random'> {
   readonly control: Pick<ControlPath, 'submit'>;
   readonly tracer?: Tracer | undefined;
-  /** Of the requests for one lock. */
-  readonly contact?: LastContact;
+  /** For the timers of a held lock, which are nearly always cancelled. Default: `timers`. */
+  readonly leaseTimers?: Timers;
   /** The client's default timeout. */
   readonly timeoutMs: number;
   /** The client's name, by which the list of locks shows it. */
   readonly name: string;
   /** The locks that the client holds or waits for, which it releases when it is closed. */
-  readonly held: Set<Pick<Lock, 'release'>>;
+  readonly held: SlotTable<Pick<Lock, 'release'>>;
 }
 
 const OPTIONS = optionNames<LockOptions>({ ttl: true, wait: true, signal: true });
@@ -81,6 +82,7 @@ const ABORT_SHARE = 0.9;
 const RENEW_SHARE = 1 / 3;
 const BACKOFF_MS = { min: 10, max: 250 };
 const RETRY_MS = 50;
+const HEX = Array.from({ length: 256 }, (_, byte) => byte.toString(16).padStart(2, '0'));
 
 const TRANSIENT_ERRORS = [
   UnavailableError,
@@ -109,14 +111,16 @@ class Lease {
   readonly deps: LockDeps;
   readonly name: Key;
   readonly ttlMs: number;
+  readonly policy: CallPolicy;
   readonly #owner: string;
 
-  constructor(deps: LockDeps, name: Key, ttlMs: number) {
+  constructor(deps: LockDeps, name: Key, ttlMs: number, contact: LastContact | undefined) {
+    this.policy = changePolicy(IDEMPOTENT, { contact });
     this.deps = deps;
     this.name = name;
     this.ttlMs = ttlMs;
-    const hex = (byte: number): string => byte.toString(16).padStart(2, '0');
-    const secret = LABEL_END + Array.from(deps.random.bytes(16), hex).join('');
+    let secret = LABEL_END;
+    for (const byte of deps.random.bytes(16)) secret += HEX[byte];
     const label = deps.name.replace(/[^ -~]/gu, '?');
     this.#owner = label.slice(0, MAX_OWNER_BYTES - secret.length) + secret;
   }
@@ -127,8 +131,7 @@ class Lease {
   }
 
   #send(request: Request): Promise<LockResult> {
-    const { control, contact } = this.deps;
-    return control.submit(request, readResult, { ...IDEMPOTENT, contact }, this.timeoutMs);
+    return this.deps.control.submit(request, readResult, this.policy, this.timeoutMs);
   }
 
   request(options: LockRequestOptions): Promise<LockResult> {
@@ -162,7 +165,11 @@ export class Lock {
    */
   readonly token: bigint;
   readonly #lease: Lease;
-  readonly #controller = new AbortController();
+  /** In `LockDeps.held`. */
+  readonly #slot: number;
+  /** Most holders never ask for the signal, so it and its error are made on demand. */
+  #controller: AbortController | undefined;
+  #loss: { readonly message: string; readonly cause: unknown } | undefined;
   #abortAtMs = 0;
   #timers: Timer[] = [];
   #releasing: Promise<void> | undefined;
@@ -171,21 +178,34 @@ export class Lock {
   constructor(lease: Lease, token: bigint, sentMs: number) {
     this.#lease = lease;
     this.token = token;
-    lease.deps.held.add(this);
+    this.#slot = lease.deps.held.add(this);
     this.#onRenewed(sentMs);
   }
 
   /** Aborts with a `LockLostError` before the lease can run out, and when the lock is released. */
   get signal(): AbortSignal {
+    this.#controller ??= new AbortController();
+    if (!this.#isHeld) this.#signalLoss();
+    return this.#controller.signal;
+  }
+
+  get #isHeld(): boolean {
     // After a pause of the process, the caller can run before the timer.
     if (this.#lease.deps.clock.monotonicMs() >= this.#abortAtMs) this.#expire();
-    return this.#controller.signal;
+    return this.#loss === undefined;
+  }
+
+  #signalLoss(): void {
+    if (this.#loss === undefined || this.#controller?.signal.aborted !== false) return;
+    this.#controller.abort(new LockLostError(this.#loss.message, { cause: this.#loss.cause }));
   }
 
   #onRenewed(sentMs: number): void {
     const { ttlMs, deps } = this.#lease;
+    const { leaseTimers = deps.timers } = deps;
+    const elapsedMs = deps.clock.monotonicMs() - sentMs;
     const after = (delayMs: number, task: () => void): Timer =>
-      deps.timers.after(Math.max(0, sentMs + delayMs - deps.clock.monotonicMs()), task).unref();
+      leaseTimers.after(Math.max(0, Math.floor(delayMs - elapsedMs)), task).unref();
     this.#abortAtMs = sentMs + ABORT_SHARE * ttlMs;
     for (const timer of this.#timers) timer.cancel();
     this.#timers = [
@@ -198,12 +218,12 @@ export class Lock {
   async #renew(): Promise<void> {
     const lease = this.#lease;
     const { clock, timers } = lease.deps;
-    while (!this.signal.aborted) {
+    while (this.#isHeld) {
       const sentMs = clock.monotonicMs();
       try {
         const isOwned = typeof (await lease.request({ ifPresent: true })) === 'bigint';
         if (!isOwned) this.#abort('the lock has expired or was deleted');
-        else if (!this.signal.aborted) this.#onRenewed(sentMs);
+        else if (this.#isHeld) this.#onRenewed(sentMs);
         return;
       } catch (cause) {
         if (!isTransient(cause)) this.#abort('the lease cannot be renewed', cause);
@@ -217,20 +237,19 @@ export class Lock {
   }
 
   #abort(message: string, cause?: unknown): void {
-    if (this.#controller.signal.aborted) return;
+    if (this.#loss !== undefined) return;
+    this.#loss = { message, cause };
     for (const timer of this.#timers) timer.cancel();
-    this.#lease.deps.held.delete(this);
-    this.#controller.abort(new LockLostError(message, { cause }));
+    this.#lease.deps.held.delete(this.#slot);
+    this.#signalLoss();
   }
 
   /** Aborts `signal` and frees the lock, unless another owner has it by now. Never rejects. */
   release(): Promise<void> {
     this.#abort('the lock was released');
     const lease = this.#lease;
-    const { tracer, contact } = lease.deps;
-    this.#releasing ??= traced(tracer, 'unlock', { key: lease.name, contact }, () =>
-      lease.release(),
-    );
+    const subject = { key: lease.name, contact: lease.policy.contact };
+    this.#releasing ??= traced(lease.deps.tracer, 'unlock', subject, () => lease.release());
     return this.#releasing;
   }
 
@@ -297,7 +316,7 @@ class Acquisition {
   async #acquire(): Promise<Lock> {
     const { clock, timers, random } = this.#lease.deps;
     for (let failures = 0; ; ) {
-      let failure: unknown = new LockTimeoutError('the lock is held by another owner');
+      let failure: unknown;
       try {
         // A grant is later than the request that it responds to, so the lease starts after this.
         const sentMs = clock.monotonicMs();
@@ -317,7 +336,8 @@ class Acquisition {
         const sleepMs = Math.min(this.#remainingMs, delayMs * (0.5 + random.fraction()));
         if (sleepMs > 0) await sleep(timers, sleepMs);
       }
-      if (this.#cancelled !== undefined || this.#remainingMs <= 0) throw failure;
+      if (this.#cancelled !== undefined || this.#remainingMs <= 0)
+        throw failure ?? new LockTimeoutError('the lock is held by another owner');
     }
   }
 
@@ -339,18 +359,23 @@ class Acquisition {
 }
 
 /** See `Client.lock`. */
-export async function acquireLock(deps: LockDeps, name: Key, options?: LockOptions): Promise<Lock> {
+export async function acquireLock(
+  deps: LockDeps,
+  name: Key,
+  options?: LockOptions,
+  contact?: LastContact,
+): Promise<Lock> {
   const { ttlMs, waitMs } = parseOptions(options);
   const key = checkKey(name);
   const signal = signalOf(options);
-  const lease = new Lease(deps, typeof key === 'string' ? key : copyBytes(key), ttlMs);
+  const lease = new Lease(deps, typeof key === 'string' ? key : copyBytes(key), ttlMs, contact);
   const acquisition = new Acquisition(lease, waitMs);
   const stop = signal && onAbort(signal, () => void acquisition.cancel(signal.reason));
-  deps.held.add(acquisition);
+  const slot = deps.held.add(acquisition);
   try {
     return await acquisition.run();
   } finally {
     stop?.();
-    deps.held.delete(acquisition);
+    deps.held.delete(slot);
   }
 }

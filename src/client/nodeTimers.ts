@@ -12,7 +12,7 @@ import type { Timer, Timers } from '../base/timers.js';
 
 /** Node's typings omit the `ref` option, which `wait` shares with `setTimeout`. */
 interface Scheduler {
-  wait(delayMs: number, options: { signal: AbortSignal; ref: boolean }): Promise<void>;
+  wait(delayMs: number, options: { signal: AbortSignal | undefined; ref: boolean }): Promise<void>;
   yield(): Promise<void>;
 }
 
@@ -20,22 +20,34 @@ const prototype = Object.getPrototypeOf(scheduler);
 /** Bun has the methods on the object itself, and its fake timers do not affect them. */
 const original: Scheduler = 'wait' in prototype ? prototype : { ...scheduler };
 
+/** A cancelled timer up to this long runs out by itself, unless it keeps the process alive. */
+const MAX_ABANDONED_MS = 1000;
+
+/** Aborting a wait makes an error with a stack trace, so it is avoided where it can be. */
 function startTimer(delayMs: number, task: () => void, repeats: boolean): Timer {
-  const controller = new AbortController();
-  const { signal } = controller;
   let ref = true;
+  let isCancelled = false;
+  /** Of the pending wait. */
+  let controller: AbortController | undefined;
   const arm = (): void => {
-    original.wait.call(scheduler, delayMs, { signal, ref }).then(fire, ignore);
+    if (isCancelled) return;
+    controller = ref || delayMs > MAX_ABANDONED_MS ? new AbortController() : undefined;
+    original.wait.call(scheduler, delayMs, { signal: controller?.signal, ref }).then(fire, ignore);
   };
   const fire = (): void => {
-    if (signal.aborted) return;
+    controller = undefined;
+    if (isCancelled) return;
     if (repeats) arm();
     task();
   };
   // A pending wait cannot be unref'd, so it starts in a microtask, after any `unref` call.
   void Promise.resolve().then(arm);
   const timer: Timer = {
-    cancel: () => controller.abort(),
+    cancel: () => {
+      isCancelled = true;
+      // Without a reason, Node would make a second error.
+      controller?.abort('cancelled');
+    },
     unref: () => {
       ref = false;
       return timer;

@@ -236,6 +236,17 @@ export function timeoutOf(settings: Settings, options: CallOptions | undefined):
   return timeoutMs === undefined ? settings.timeoutMs : checkPositive('timeoutMs', timeoutMs);
 }
 
+/** Like `changePolicy`. The result has only the options that every call takes. */
+export function changeOptions(options: CallOptions | undefined, changes: CallOptions): CallOptions {
+  return {
+    timeoutMs: changes.timeoutMs ?? options?.timeoutMs,
+    level: changes.level ?? options?.level,
+    retryWrites: changes.retryWrites ?? options?.retryWrites,
+    nearCache: changes.nearCache ?? options?.nearCache,
+    signal: options?.signal,
+  };
+}
+
 /** The hedge delay for a timeout, in milliseconds. It leaves time to try other nodes. */
 export function hedgeDelayMs(hedgeMs: number, timeoutMs: number): number {
   return Math.min(hedgeMs, Math.ceil(timeoutMs / 4));

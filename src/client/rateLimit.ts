@@ -59,7 +59,8 @@ export function rateLimitRequest(key: Key, options: RateLimitOptions): Request {
     throw new InvalidArgumentError('limit must be an integer, 0 or more');
   }
   const request = incrRequest(key, 1, { ttl: windowMsOf(options.window) });
-  return { ...request, flags: (request.flags ?? 0) | FLAG_WITH_META };
+  request.flags = (request.flags ?? 0) | FLAG_WITH_META;
+  return request;
 }
 
 export function rateLimitReader(limit: number): ReadResult<RateLimitResult> {

@@ -4,11 +4,12 @@ import type { Key } from '../protocol/apiTypes.js';
 import { checkOptions, optionNames } from '../protocol/arguments.js';
 import { isBytes } from '../protocol/bytes.js';
 import { InvalidArgumentError } from '../protocol/errors.js';
-import { FrameWriter } from '../protocol/frameWriter.js';
-import type { Request } from '../protocol/request.js';
+import type { FrameWriter } from '../protocol/frameWriter.js';
+import { newRequest, type Request } from '../protocol/request.js';
 import { checkKey } from '../protocol/requestBuilders.js';
 import { NOT_WATCHING, writeCallHead } from '../protocol/resp/call.js';
 import { ARRAY, BULK, endLine, writeHeader } from '../protocol/resp/command.js';
+import { encodeInSlab } from '../protocol/slab.js';
 import { readText } from '../protocol/text.js';
 import { OP_CALL } from '../protocol/wire.js';
 import type { CallOptions } from './options.js';
@@ -135,9 +136,6 @@ export function parseCall(command: string, rest: readonly unknown[]): ParsedCall
 
 const HEAD = { version: 3, watched: NOT_WATCHING } as const;
 const LENGTH_BYTES = 4;
-const SLAB_BYTES = 16 * 1024;
-/** Requests share a buffer, as small `Buffer`s do, because allocating one each is slow. */
-let slab = new FrameWriter(0);
 
 function writeWord(writer: FrameWriter, word: Key): void {
   const headerAt = writer.at;
@@ -155,9 +153,8 @@ function writeWord(writer: FrameWriter, word: Key): void {
 
 /** Builds the CALL that runs `commands` as one unit. Throws `InvalidArgumentError`. */
 export function callRequest(key: Key, commands: readonly Words[]): Request {
-  const writer = slab;
-  const start = writer.at;
-  try {
+  const request = newRequest(OP_CALL, key);
+  request.value = encodeInSlab((writer) => {
     writeCallHead(writer, HEAD);
     for (const words of commands) {
       const lengthAt = writer.extend(LENGTH_BYTES);
@@ -165,9 +162,6 @@ export function callRequest(key: Key, commands: readonly Words[]): Request {
       for (const word of words) writeWord(writer, wordOf(word));
       writer.view.setUint32(lengthAt, writer.at - lengthAt - LENGTH_BYTES, true);
     }
-    return { id: 0, opcode: OP_CALL, key, value: writer.bytes.subarray(start, writer.at) };
-  } finally {
-    if (writer.bytes.length !== SLAB_BYTES || writer.at > SLAB_BYTES - 1024)
-      slab = new FrameWriter(SLAB_BYTES);
-  }
+  });
+  return request;
 }

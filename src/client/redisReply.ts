@@ -3,7 +3,7 @@ import { ignore } from '../base/ignore.js';
 import { copyToBuffer } from '../protocol/bytes.js';
 import { CommandError, ProtocolError, ValueError } from '../protocol/errors.js';
 import type { ResponseReader } from '../protocol/responseReader.js';
-import { readOk } from '../protocol/results.js';
+import { readOk, readSmallInteger } from '../protocol/results.js';
 import { readText, textBytes } from '../protocol/text.js';
 
 /**
@@ -57,8 +57,6 @@ const SKIPPED: ReplyFormat = { bulk: ignore, field: ignore, absent: null };
 
 const CARRIAGE_RETURN = 13;
 const ZERO = 48;
-/** Up to this many digits, an integer is safe. */
-const SAFE_DIGITS = 15;
 /** The length of `txt:` in front of a verbatim string. */
 const FORMAT_BYTES = 4;
 
@@ -112,7 +110,7 @@ export class ReplyReader {
       case '%':
         return this.#map(this.#digits(at, end), format);
       case ',':
-        return Number(readText(bytes, at, end).replace('inf', 'Infinity'));
+        return this.#double(at, end);
       case '+':
         return readText(bytes, at, end);
       case '-':
@@ -133,10 +131,16 @@ export class ReplyReader {
   }
 
   #integer(at: number, end: number): number | bigint {
-    const hasSign = (this.#bytes[at] as number) < ZERO;
-    if (!hasSign && end - at <= SAFE_DIGITS) return this.#digits(at, end);
+    const small = readSmallInteger(this.#bytes, at, end);
+    if (small !== undefined) return small;
     const text = readText(this.#bytes, at, end);
     return Number.isSafeInteger(Number(text)) ? Number(text) : BigInt(text);
+  }
+
+  #double(at: number, end: number): number {
+    // Zero may have a sign, which a double keeps.
+    const small = readSmallInteger(this.#bytes, at, end);
+    return small || Number(readText(this.#bytes, at, end).replace('inf', 'Infinity'));
   }
 
   #bulk(skip: number, length: number, read: ReadBulk): unknown {

@@ -1,6 +1,7 @@
 /** The connections and caches that a client shares with all of its views. */
 import { ignore } from '../base/ignore.js';
 import { SharedTimers } from '../base/sharedTimers.js';
+import { SlotTable } from '../base/slotTable.js';
 import { Counters } from '../loading/counters.js';
 import { Flights } from '../loading/readThrough.js';
 import { ClosedError } from '../protocol/errors.js';
@@ -29,7 +30,7 @@ export class Shared {
   readonly timers: SharedTimers;
   readonly held: HeldWrites;
   readonly flights = new Flights();
-  readonly pendingSnapshots: PendingSnapshots = new Set();
+  readonly pendingSnapshots: PendingSnapshots = new SlotTable();
   /** By the name of the namespace; '' for the client's own calls. */
   readonly counters = new Map<string, Counters>();
   #pubSub: PubSubConnection | undefined;
@@ -47,8 +48,9 @@ export class Shared {
     this.changes = new ChangeStreams(this.router);
     this.nearCaches = new NearCaches(this.router, this.changes);
     this.tracer = runtime.createTracer?.(seeds[0] ?? '');
-    this.lockDeps = { ...context, control: this.control, tracer: this.tracer, held: new Set() };
     this.timers = new SharedTimers(context.clock, context.timers);
+    const { control, tracer, timers: leaseTimers } = this;
+    this.lockDeps = { ...context, control, tracer, leaseTimers, held: new SlotTable() };
     this.held = new HeldWrites({ clock: context.clock, timers: this.timers });
   }
 

@@ -4,7 +4,7 @@ import { isRead } from '../protocol/commands.js';
 import type { OrlopError } from '../protocol/errors.js';
 import type { Request } from '../protocol/request.js';
 import type { ResponseReader } from '../protocol/responseReader.js';
-import { ENCODING_RAW, OP_SCAN } from '../protocol/wire.js';
+import { ENCODING_RAW, OP_CALL, OP_SCAN, OP_TXN } from '../protocol/wire.js';
 import { type Call, type CallPolicy, countFailure, keysOf, type RequestSink } from './call.js';
 
 /**
@@ -20,10 +20,10 @@ function copyIfBytes(data: string | Uint8Array): string | Uint8Array {
 /** Replaces the caller's buffers in `request` with copies. */
 export function copyArguments(request: Request): void {
   if (request.key !== undefined) request.key = copyIfBytes(request.key);
+  const { opcode, encoding, value } = request;
   // Other values are strings, or were encoded for this call.
-  if (request.encoding === ENCODING_RAW && request.value !== undefined) {
-    request.value = copyIfBytes(request.value);
-  }
+  if (encoding === ENCODING_RAW && value !== undefined && opcode !== OP_CALL && opcode !== OP_TXN)
+    request.value = copyIfBytes(value);
 }
 
 /** A call that consists of one request. */

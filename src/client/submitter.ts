@@ -13,9 +13,9 @@ import { TimeoutError } from '../protocol/errors.js';
 import type { Request } from '../protocol/request.js';
 import { NAMESPACE_STRONG } from '../protocol/wire.js';
 import { type Batch, BatchCall } from './batchCall.js';
-import { type Call, type CallPolicy, keysOf } from './call.js';
+import { type Call, type CallPolicy, changePolicy, IDEMPOTENT, keysOf } from './call.js';
 import type { NearCache } from './nearCache/nearCache.js';
-import { type CallOptions, levelNumber, timeoutOf } from './options.js';
+import { type CallOptions, changeOptions, levelNumber, timeoutOf } from './options.js';
 import type { Peer } from './routing/peer.js';
 import type { Shared } from './shared.js';
 import { copyArguments, type ReadResult, SingleCall } from './singleCall.js';
@@ -27,6 +27,8 @@ export interface Scope {
   readonly near: NearCache | undefined;
   readonly counters: Counters;
 }
+
+const FAIL_FAST = { failFast: true };
 
 /** Its methods throw `InvalidArgumentError` for invalid options, and the reason of an abort. */
 export class Submitter {
@@ -40,8 +42,8 @@ export class Submitter {
     const database = scope.database === shared.context.database ? undefined : scope.database;
     this.#shared = shared;
     this.#scope = scope;
-    this.#idempotent = { level: levelNumber(level), idempotent: true, database, counters };
-    this.#atMostOnce = { ...this.#idempotent, idempotent: false };
+    this.#idempotent = changePolicy(IDEMPOTENT, { level: levelNumber(level), database, counters });
+    this.#atMostOnce = changePolicy(this.#idempotent, { idempotent: false });
   }
 
   /** Throws `InvalidArgumentError` for an unknown level. */
@@ -49,7 +51,7 @@ export class Submitter {
     const isIdempotent = readOnly || (options?.retryWrites ?? this.#shared.context.retryWrites);
     const policy = isIdempotent ? this.#idempotent : this.#atMostOnce;
     const level = options?.level ?? undefined;
-    return level === undefined ? policy : { ...policy, level: levelNumber(level) };
+    return level === undefined ? policy : changePolicy(policy, { level: levelNumber(level) });
   }
 
   /** Errors thrown by `build` reject the promise. `get` and `set` save the cost of its closure. */
@@ -69,12 +71,15 @@ export class Submitter {
   failFast<T>(request: Request, read: ReadResult<T>, options: CallOptions): Promise<T> {
     return rejectOnThrow(() => {
       const { opcode, flags = 0 } = request;
-      const policy = { ...this.policy(options, isRead(opcode)), failFast: true };
+      const policy = changePolicy(this.policy(options, isRead(opcode)), FAIL_FAST);
       if (!isReadModifyWrite(opcode, flags)) return this.submit(request, read, options, policy);
       const { promise, resolve, reject } = withResolvers<T>();
       const onMasterLost = (): void =>
         reject(new TimeoutError("the key's master does not respond", { outcome: 'unknown' }));
-      this.submit(request, read, options, { ...policy, onMasterLost }).then(resolve, reject);
+      this.submit(request, read, options, changePolicy(policy, { onMasterLost })).then(
+        resolve,
+        reject,
+      );
       return promise;
     });
   }
@@ -111,7 +116,7 @@ export class Submitter {
       isTraced ? tracer.bind(read) : read,
       nowMs + timeoutMs,
       timeoutMs,
-      isTraced ? { ...policy, contact } : policy,
+      isTraced ? changePolicy(policy, { contact }) : policy,
       resolve,
       reject,
     );
@@ -158,7 +163,7 @@ export class Submitter {
       batch,
       nowMs + timeoutMs,
       timeoutMs,
-      isTraced ? { ...policy, contact } : policy,
+      isTraced ? changePolicy(policy, { contact }) : policy,
       resolve,
       reject,
     );
@@ -182,7 +187,7 @@ export class Submitter {
     for (const key of keys) flights.invalidate(key);
     const limits = { timeoutMs: timeoutOf(context, options), signal: options.signal };
     return held.hold(keys, ready, limits, (timeoutMs, result) =>
-      send({ ...options, timeoutMs }, result),
+      send(changeOptions(options, { timeoutMs }), result),
     );
   }
 }

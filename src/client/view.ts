@@ -195,6 +195,7 @@ export class View {
   #createReadThrough(): ReadThrough {
     const { submitter } = this;
     const { context, timers, tracer, control, changes, flights } = this.shared;
+    const { nearCaches, router } = this.shared;
     const { database, level, near, counters } = this.scope;
     const submit: Send = (request, read, options) => submitter.failFast(request, read, options);
     const emit = safeListener(context.onEvent);
@@ -212,6 +213,8 @@ export class View {
           const policy = submitter.policy(options, false);
           return control.submit(request, readApplied, policy, timeoutOf(context, options));
         },
+        // A lease is a write, which empties near caches and holds back the reads of a session.
+        mayLeaseEarly: () => nearCaches.isEmpty && router.session?.isActive !== true,
         onStoreFailed: (key, error) => emit({ type: 'storeFailed', key, error }),
         watchKey: (key, wake) => changes.watchKey(key, wake, database),
       },

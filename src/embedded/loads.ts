@@ -7,6 +7,7 @@
  * A thread cannot wait for another, so all that miss a key load it under the same lease.
  */
 import { onAbort, untilAborted } from '../base/abort.js';
+import { ChurnMap } from '../base/churnMap.js';
 import { ignore } from '../base/ignore.js';
 import { rejectOnThrow, withResolvers } from '../base/promises.js';
 import type { Runtime } from '../base/runtime.js';
@@ -103,7 +104,7 @@ export class Loads {
   readonly #flights = new Flights();
   readonly #readThrough: ReadThrough;
   /** By `mapKeyOf`. */
-  readonly #pending = new Map<string, PendingCalls>();
+  readonly #pending = new ChurnMap<string, PendingCalls>();
 
   constructor(target: LoadTarget, runtime: Runtime) {
     this.#target = target;

@@ -27,6 +27,7 @@ import type { Counters, Found } from './counters.js';
 import { entryOf, NO_TAGS, readEntry, withTags } from './entry.js';
 import {
   awaitLease,
+  discardLease,
   HeldLease,
   type LeaseDeps,
   type LeaseRequest,
@@ -34,6 +35,7 @@ import {
   tryLease,
 } from './leases.js';
 import { type Loader, LoaderRun } from './loadContext.js';
+import type { MissPredictor } from './missPredictor.js';
 import { expiryOf, type LoadPolicy } from './options.js';
 
 /** The tags of a cache. Its requests fail fast, like those of `LeaseDeps.submit`. */
@@ -62,6 +64,9 @@ export interface CacheAsideDeps extends LeaseDeps {
   onStoreFailed(key: Key, error: OrlopError): void;
   /** The number of the latest call of `getOrSet`. */
   lastCall(): number;
+  readonly misses: MissPredictor;
+  /** Whether a needless lease would cost only its request. Without it, none is sent early. */
+  readonly mayLeaseEarly?: (() => boolean) | undefined;
 }
 
 export interface Load {
@@ -73,7 +78,7 @@ export interface Load {
    * Only for a key of a batch, which counts and traces its loader by itself. Called, possibly more
    * than once, when the attempt has ended or waits for another caller.
    */
-  readonly onNoLoad?: () => void;
+  readonly onNoLoad?: (() => void) | undefined;
 }
 
 /** A value in the form in which it is stored. A string needs no encoding yet. */
@@ -87,6 +92,8 @@ export type Outcome = ({ readonly value: Encoded | undefined } | { readonly erro
   /** The run of the loader that gave the value. */
   readonly run?: LoaderRun;
 };
+
+type Entry = Meta<TaggedEntry>;
 
 /** A suffix keeps the companion key under the prefixes that the client's roles allow. */
 const REFRESH_SUFFIX = ':orlop-refresh';
@@ -115,6 +122,8 @@ export class CacheAside {
   #lastCall: number;
   /** The tags of the entry that is being replaced. The loader is likely to add them again. */
   #formerTags = NO_TAGS;
+  /** The request for the lease that was sent along with the first read, until it is used. */
+  #earlyLease: Promise<LeaseResult<Entry>> | undefined;
 
   /** `onVoid` is called if the running load cannot be stored any more. */
   constructor(deps: CacheAsideDeps, load: Load, onVoid: (lastCall: number) => void) {
@@ -131,10 +140,14 @@ export class CacheAside {
     const lastCall = this.#lastCall;
     let isRefreshing = false;
     try {
-      const found = await this.#get(this.#policy.call);
-      if (found === undefined) return await this.#runLoader();
-      const entry = found.response;
-      if (entry === undefined) return await this.#loadMissing();
+      const reading = this.#get(this.#policy.call);
+      this.#leaseEarly();
+      const found = await reading;
+      if (found !== undefined && found.response === undefined) return await this.#loadMissing();
+      this.#discardEarlyLease();
+      const entry = found?.response;
+      if (entry === undefined) return await this.#runLoader();
+      this.#deps.misses.recordHit();
       const { staleMs, revalidateMs } = this.#policy;
       const staleForMs = staleMs - (entry.ttlMs ?? Number.POSITIVE_INFINITY);
       this.found = staleForMs > 0 ? 'stale' : 'hit';
@@ -143,16 +156,36 @@ export class CacheAside {
       if (isRefreshing) void this.#refreshInBackground(entry.version);
       return { value: entry.value, lastCall, isHit: true };
     } catch (error) {
+      this.#discardEarlyLease();
       return { error, lastCall: this.#lastCall };
     } finally {
       if (!isRefreshing) this.#load.onNoLoad?.();
     }
   }
 
+  #leaseEarly(): void {
+    const deps = this.#deps;
+    if (!deps.misses.expectsMiss || deps.mayLeaseEarly?.() !== true) return;
+    this.#earlyLease = tryLease(deps, this.#lease());
+    // It may fail before the read has a response.
+    this.#earlyLease.catch(ignore);
+  }
+
+  #discardEarlyLease(): void {
+    if (this.#earlyLease !== undefined) discardLease(this.#deps, this.#lease(), this.#earlyLease);
+    this.#earlyLease = undefined;
+  }
+
+  /** The lease of the key itself. */
+  #lease(replaces?: bigint): LeaseRequest<Entry> {
+    const { leaseMs, call } = this.#policy;
+    return { key: this.#key, leaseMs, call, read: entryOf, replaces, onWait: this.#load.onNoLoad };
+  }
+
   /** By default from a node: a near cache may not know of another client's refresh yet. */
   #get(
     call: CallOptions = { ...this.#policy.call, nearCache: false },
-  ): Promise<{ response: Meta<TaggedEntry> | undefined } | undefined> {
+  ): Promise<{ response: Entry | undefined } | undefined> {
     const deps = this.#deps;
     return ignoreOutage(
       deps.tags?.lookUp(this.#key, this.#policy.tags, call) ??
@@ -192,12 +225,16 @@ export class CacheAside {
   }
 
   /** Like `awaitLease`, but an invalidated entry counts as missing. Undefined if it gave up. */
-  async #awaitValidOrLease(
-    lease: LeaseRequest<Meta<TaggedEntry>>,
-  ): Promise<LeaseResult<Meta<TaggedEntry>> | undefined> {
+  async #awaitValidOrLease(): Promise<LeaseResult<Entry> | undefined> {
     let replaces: bigint | undefined;
     for (let replaced = 0; replaced <= MAX_REPLACED; replaced++) {
-      const result = await awaitLease(this.#deps, { ...lease, replaces });
+      const lease = this.#lease(replaces);
+      // An early request may have passed a delete that the read has waited for.
+      const early = this.#earlyLease?.then((it) =>
+        it.kind === 'value' ? tryLease(this.#deps, lease) : it,
+      );
+      this.#earlyLease = undefined;
+      const result = await awaitLease(this.#deps, lease, undefined, early);
       if (result.kind !== 'value') return result;
       const { tags } = result.entry.value;
       const hasAllTags = this.#policy.tags.every((tag) => tags.has(tag));
@@ -231,13 +268,12 @@ export class CacheAside {
   }
 
   async #loadMissing(): Promise<Outcome> {
-    const { leaseMs, call } = this.#policy;
-    const lease = { key: this.#key, leaseMs, call, read: entryOf, onWait: this.#load.onNoLoad };
     const lastCall = this.#deps.lastCall();
-    const result = (await ignoreOutage(this.#awaitValidOrLease(lease)))?.response;
+    const result = (await ignoreOutage(this.#awaitValidOrLease()))?.response;
     if (result?.kind === 'value') return { value: result.entry.value, lastCall };
     if (result?.kind !== 'granted') return this.#runLoader();
-    const held = new HeldLease(this.#deps, lease, result.version, this.#onVoid);
+    this.#deps.misses.recordLoad();
+    const held = new HeldLease(this.#deps, this.#lease(), result.version, this.#onVoid);
     let write: Promise<Request | undefined> | undefined;
     try {
       const tags = await this.#snapshot(held);
@@ -251,24 +287,28 @@ export class CacheAside {
 
   /** The caller has a value by now, so a failed write is only reported. */
   #awaitWrite(write: Promise<unknown>): Promise<boolean> {
-    return this.#settlesWithin(
-      write.catch((error) => this.#report(error)),
-      STORE_WAIT_MS,
-    );
+    return this.#settlesWithin(write, STORE_WAIT_MS, (error) => this.#report(error));
   }
 
   #report(error: unknown): void {
     this.#deps.onStoreFailed(this.#key, error as OrlopError);
   }
 
-  #settlesWithin(task: Promise<unknown>, limitMs: number): Promise<boolean> {
+  #settlesWithin(
+    task: Promise<unknown>,
+    limitMs: number,
+    onError: (error: unknown) => void = ignore,
+  ): Promise<boolean> {
     return new Promise((resolve) => {
       const timer = this.#deps.timers.after(limitMs, () => resolve(false));
       const settle = (): void => {
         timer.cancel();
         resolve(true);
       };
-      task.then(settle, settle);
+      task.then(settle, (error) => {
+        onError(error);
+        settle();
+      });
     });
   }
 
@@ -285,10 +325,10 @@ export class CacheAside {
     const { value, run } = outcome;
     if (value === undefined || run === undefined || run.isSkipped) return undefined;
     try {
-      const options = { ...expiryOf(this.#policy, this.#deps.random, run.ttlMs), ifVersion };
+      const { ttl, expiresAt } = expiryOf(this.#policy, this.#deps.random, run.ttlMs);
       const packed =
         typeof value === 'string' ? value : new PackedValue(value.value, value.encoding);
-      const set = setRequest(this.#key, packed, options);
+      const set = setRequest(this.#key, packed, { ttl, expiresAt, ifVersion });
       return run.tags?.length
         ? withTags(set, await this.#snapshotOfRun(run.tags, run, known))
         : set;

@@ -5,6 +5,7 @@ import type { Request } from '../protocol/request.js';
 import { getRequest } from '../protocol/requestBuilders.js';
 import type { ResponseReader } from '../protocol/responseReader.js';
 import { readExists } from '../protocol/results.js';
+import { copyToSlab } from '../protocol/slab.js';
 import {
   decodeTaggedEntry,
   encodeTaggedEntry,
@@ -16,8 +17,8 @@ import { TYPE_TAGGED } from '../protocol/wire.js';
 export const NO_TAGS: TagSnapshot = new Map();
 
 /** Builds a GET that accepts a plain value and a tagged entry. */
-export function entryRequest(key: Key, options?: object): Request {
-  const request = getRequest(key, true, options);
+export function entryRequest(key: Key): Request {
+  const request = getRequest(key, true);
   request.encoding = TYPE_TAGGED;
   return request;
 }
@@ -25,7 +26,7 @@ export function entryRequest(key: Key, options?: object): Request {
 /** Copies the item of a response. A plain value becomes an entry without tags. */
 export function entryOf(response: ResponseReader): Meta<TaggedEntry> {
   const { encoding } = response;
-  const bytes = response.body();
+  const bytes = copyToSlab(response.bytes, response.bodyAt, response.bodyEnd);
   const value =
     encoding === TYPE_TAGGED ? decodeTaggedEntry(bytes) : { tags: NO_TAGS, encoding, value: bytes };
   if (value === undefined) throw new ValueError('the stored tagged entry is malformed');
@@ -36,9 +37,10 @@ export function readEntry(response: ResponseReader): Meta<TaggedEntry> | undefin
   return readExists(response) ? entryOf(response) : undefined;
 }
 
-/** Turns the value of a write into a tagged entry. */
+/** Turns the value of a write into a tagged entry, in place. */
 export function withTags(request: Request, tags: TagSnapshot): Request {
   if (tags.size === 0) return request;
-  const value = encodeTaggedEntry(tags, request.value ?? '', request.encoding ?? 0);
-  return { ...request, encoding: TYPE_TAGGED, value };
+  request.value = encodeTaggedEntry(tags, request.value ?? '', request.encoding ?? 0);
+  request.encoding = TYPE_TAGGED;
+  return request;
 }

@@ -95,18 +95,18 @@ const NODE_FAILURES = [
 /** Sends a request for a lease. One that is granted after the call has failed is released. */
 function requestLease<T>(
   deps: LeaseDeps,
-  { key, call }: LeaseRequest,
+  lease: LeaseRequest,
   request: Request,
   read: ReadResult<T>,
 ): Promise<LeaseResult<T>> {
   let hasFailed = false;
   const readResult: ReadResult<LeaseResult<T>> = (response) => {
     const result = readLease(response, read);
-    if (hasFailed && result.kind === 'granted')
-      deps.store(releaseRequest(key, result.version), call).catch(ignore);
+    if (hasFailed && result.kind === 'granted') void release(deps, lease, result.version);
     return result;
   };
-  return deps.submit({ ...request, encoding: TYPE_TAGGED }, readResult, call).catch((error) => {
+  request.encoding = TYPE_TAGGED;
+  return deps.submit(request, readResult, lease.call).catch((error) => {
     hasFailed = true;
     throw error;
   });
@@ -116,6 +116,20 @@ function requestLease<T>(
 export function tryLease<T>(deps: LeaseDeps, lease: LeaseRequest<T>): Promise<LeaseResult<T>> {
   const { key, leaseMs, replaces, read } = lease;
   return requestLease(deps, lease, leaseRequest(key, leaseMs, replaces), read);
+}
+
+/** Gives up the result of a `tryLease` that turned out to be needless. */
+export function discardLease(
+  deps: LeaseDeps,
+  lease: LeaseRequest,
+  result: Promise<LeaseResult<unknown>>,
+): void {
+  result.then((it) => it.kind === 'granted' && release(deps, lease, it.version), ignore);
+}
+
+/** Never rejects, since the lease also ends by itself. */
+function release(deps: LeaseDeps, { key, call }: LeaseRequest, version: bigint): Promise<unknown> {
+  return deps.store(releaseRequest(key, version), call).catch(ignore);
 }
 
 /** Takes a lease in place of the value `version`. Undefined if that is gone, or on any failure. */
@@ -164,40 +178,54 @@ class WaitDeadline {
 
 /**
  * Asks until there is a value or the lease is granted. `held`: `MAX_HOLDERS` stored no value, or
- * the monotonic time `deadlineMs` has passed.
+ * the monotonic time `deadlineMs` has passed. `first` is the result of the first request.
  */
 export async function awaitLease<T>(
   deps: LeaseDeps,
   lease: LeaseRequest<T>,
   deadlineMs = Number.POSITIVE_INFINITY,
+  first = tryLease(deps, lease),
 ): Promise<LeaseResult<T>> {
-  let held: LeaseResult<T> | undefined;
-  const holders = new Set<bigint>();
+  const result = await first;
+  return result.kind === 'held' ? waitForHolder(deps, lease, deadlineMs, result) : result;
+}
+
+async function waitForHolder<T>(
+  deps: LeaseDeps,
+  lease: LeaseRequest<T>,
+  deadlineMs: number,
+  first: LeaseResult<T> & { readonly version: bigint; readonly remainingMs: number },
+): Promise<LeaseResult<T>> {
+  let held = first;
+  const holders = new Set([first.version]);
   let unwatch: (() => void) | undefined;
   let wake = (): void => {};
-  let deadline: WaitDeadline | undefined;
+  const nextChange = (): Promise<void> =>
+    new Promise((resolve) => {
+      wake = resolve;
+    });
+  let woken = nextChange();
+  let deadline = new WaitDeadline(deps, first.remainingMs);
   try {
     while (true) {
-      // Created first, so that a change during the request is not missed.
-      const woken = new Promise<void>((resolve) => {
-        wake = resolve;
-      });
-      try {
-        const result = await tryLease(deps, lease);
-        if (result.kind !== 'held' || holders.add(result.version).size > MAX_HOLDERS) return result;
-        held = result;
-        deadline = new WaitDeadline(deps, result.remainingMs);
-      } catch (error) {
-        if (!deadline?.onFailure(error, lease)) throw error;
-      }
       const allowedMs = deadlineMs - deps.clock.monotonicMs();
-      if (held !== undefined && allowedMs <= 0) return held;
+      if (allowedMs <= 0) return held;
       lease.onWait?.();
       unwatch ??= deps.watchKey(lease.key, () => wake());
       const delayMs = Math.ceil(Math.min(deadline.remainingMs, allowedMs, POLL_MS));
       const timer = deps.timers.after(delayMs, wake);
       await woken;
       timer.cancel();
+      // Created first, so that a change during the request is not missed.
+      woken = nextChange();
+      try {
+        const result = await tryLease(deps, lease);
+        if (result.kind !== 'held' || holders.add(result.version).size > MAX_HOLDERS) return result;
+        held = result;
+        deadline = new WaitDeadline(deps, result.remainingMs);
+      } catch (error) {
+        if (!deadline.onFailure(error, lease)) throw error;
+      }
     }
   } finally {
     unwatch?.();
@@ -265,9 +293,7 @@ export class HeldLease {
     for (const timer of this.#timers) timer.cancel();
   }
 
-  /** Never rejects, since the lease also ends by itself. */
   #release(): Promise<unknown> {
-    const { key, call } = this.#lease;
-    return this.#deps.store(releaseRequest(key, this.#version), call).catch(ignore);
+    return release(this.#deps, this.#lease, this.#version);
   }
 }

@@ -94,7 +94,7 @@ export function loadPolicyOf(options: GetOrSetOptions): LoadPolicy {
   if (softTimeout !== undefined && staleMs === revalidateMs)
     throw new InvalidArgumentError('softTimeout needs a staleIfError above staleWhileRevalidate');
   const tags = options.tags === undefined ? [] : checkTags(options.tags);
-  const call = { timeoutMs, level, retryWrites, nearCache };
+  const call = { timeoutMs, level, retryWrites, nearCache, signal: undefined };
   return {
     call,
     tags,

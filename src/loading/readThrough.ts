@@ -11,6 +11,7 @@
  */
 
 import { untilAborted } from '../base/abort.js';
+import { ChurnMap } from '../base/churnMap.js';
 import { withResolvers } from '../base/promises.js';
 import type { Key } from '../protocol/apiTypes.js';
 import { signalOf, toArray } from '../protocol/arguments.js';
@@ -22,6 +23,7 @@ import { CacheAside, type CacheAsideDeps, type Load, type Outcome } from './cach
 import type { Found } from './counters.js';
 import { type BatchLoader, LoadBatch } from './loadBatch.js';
 import { type Loader, throwNoTags } from './loadContext.js';
+import { MissPredictor } from './missPredictor.js';
 import { type GetOrSetOptions, type LoadPolicy, loadPolicyOf } from './options.js';
 
 /** Each key has requests of its own, and with a few tags these must fit the call queue. */
@@ -31,8 +33,8 @@ const MAX_BATCH_KEYS = 10_000;
 interface Flight {
   readonly attempt: CacheAside;
   readonly outcome: Promise<Outcome>;
-  /** Resolves when the attempt has ended or its load is void. */
-  readonly ended: Promise<Pick<Outcome, 'lastCall' | 'isHit'>>;
+  /** Resolves to the outcome, or earlier if the attempt's load is void. */
+  readonly ended: Promise<Outcome | Pick<Outcome, 'lastCall' | 'isHit'>>;
 }
 
 /** The attempts in progress of one client, with all of its views. */
@@ -40,12 +42,12 @@ export class Flights {
   /** Calls are numbered in the order in which they begin. */
   lastCall = 0;
   /** By the way of reading, and then by `mapKeyOf`. Only equal reads share an attempt. */
-  readonly #variants = new Map<string, Map<string, Flight>>();
+  readonly #variants = new Map<string, ChurnMap<string, Flight>>();
 
-  of(variant: string): Map<string, Flight> {
+  of(variant: string): ChurnMap<string, Flight> {
     const known = this.#variants.get(variant);
     if (known !== undefined) return known;
-    const flights = new Map<string, Flight>();
+    const flights = new ChurnMap<string, Flight>();
     this.#variants.set(variant, flights);
     return flights;
   }
@@ -65,18 +67,28 @@ export class Flights {
 export const ownKey = (key: Key): Key =>
   typeof checkKey(key) === 'string' ? key : Uint8Array.from(key as Uint8Array);
 
+function bypassNearCache(load: Load): Load {
+  const { policy } = load;
+  if (policy.call.nearCache === false) return load;
+  return { ...load, policy: { ...policy, call: { ...policy.call, nearCache: false } } };
+}
+
 /** The `getOrSet` and `getOrSetMany` of one view. They reject, and never throw. */
 export class ReadThrough {
   readonly #deps: CacheAsideDeps;
   readonly #flights: Flights;
   readonly #scope: string;
+  /** The flights of the last way of reading, which saves most calls the making of its name. */
+  #last:
+    | (Pick<Load, 'codec' | 'policy'> & { readonly flights: ChurnMap<string, Flight> })
+    | undefined;
 
   /**
    * The writes of `deps` must not call `flights.invalidate`. Views share attempts if they have the
    * same `scope`, which names whatever else makes their reads differ, such as the database.
    */
-  constructor(deps: Omit<CacheAsideDeps, 'lastCall'>, flights: Flights, scope = '') {
-    this.#deps = { ...deps, lastCall: () => flights.lastCall };
+  constructor(deps: Omit<CacheAsideDeps, 'lastCall' | 'misses'>, flights: Flights, scope = '') {
+    this.#deps = { ...deps, lastCall: () => flights.lastCall, misses: new MissPredictor() };
     this.#flights = flights;
     this.#scope = scope;
   }
@@ -92,7 +104,8 @@ export class ReadThrough {
     try {
       const policy = this.#policyOf(load, options);
       const signal = signalOf(options);
-      return untilAborted(this.#read({ key: ownKey(key), codec, policy, load }, trace), signal);
+      const first = { key: ownKey(key), codec, policy, load, onNoLoad: undefined };
+      return untilAborted(this.#read(first, trace), signal);
     } catch (error) {
       return Promise.reject(error);
     }
@@ -113,9 +126,10 @@ export class ReadThrough {
       throw new InvalidArgumentError(`getOrSetMany takes at most ${MAX_BATCH_KEYS} keys`);
     const keys = list.map((name) => ownKey(keyOf(name)));
     const batch = new LoadBatch(this.#deps, load, keys.length);
-    const reads = keys.map((key, at) =>
-      this.#read({ key, codec, policy, ...batch.add(list[at] as K) }),
-    );
+    const reads = keys.map((key, at) => {
+      const { load, onNoLoad } = batch.add(list[at] as K);
+      return this.#read({ key, codec, policy, load, onNoLoad });
+    });
     return untilAborted(Promise.all(reads), signal);
   }
 
@@ -126,13 +140,20 @@ export class ReadThrough {
     throw new InvalidArgumentError('the loader must be a function');
   }
 
+  #flightsOf({ codec, policy }: Load): ChurnMap<string, Flight> {
+    const { level, nearCache } = policy.call;
+    const last = this.#last?.codec === codec ? this.#last : undefined;
+    const call = last?.policy.call;
+    if (last && call?.level === level && call?.nearCache === nearCache) return last.flights;
+    const variant = `${codec.format}\n${this.#scope} ${level} ${nearCache !== false}`;
+    this.#last = { codec, policy, flights: this.#flights.of(variant) };
+    return this.#last.flights;
+  }
+
   async #read(first: Load, trace?: { found?: Found }): Promise<unknown> {
     let load = first;
-    const { codec, policy } = first;
-    const { level, nearCache } = policy.call;
-    const flights = this.#flights.of(
-      `${codec.format}\n${this.#scope} ${level} ${nearCache !== false}`,
-    );
+    const { codec } = first;
+    const flights = this.#flightsOf(first);
     const id = mapKeyOf(load.key);
     const call = ++this.#flights.lastCall;
     let found: Found = 'hit';
@@ -140,25 +161,24 @@ export class ReadThrough {
       const existing = flights.get(id);
       if (existing !== undefined) load.onNoLoad?.();
       const flight = existing ?? this.#start(flights, id, load);
-      const { lastCall, isHit } = await flight.ended;
+      const ended = await flight.ended;
       // A caller that has waited for a load had no hit, even if its second attempt is one.
       if (found === 'hit') found = flight.attempt.found;
-      if (call > lastCall) {
+      if (call > ended.lastCall) {
         // A near cache may not know yet that a tag of the loaded value was invalidated.
-        if (!isHit)
-          load = { ...load, policy: { ...policy, call: { ...policy.call, nearCache: false } } };
+        if (!ended.isHit) load = bypassNearCache(load);
         continue;
       }
       if (trace) trace.found = found;
       this.#deps.counters.countFound(found);
-      const outcome = await flight.outcome;
+      const outcome = 'value' in ended ? ended : await flight.outcome;
       if ('error' in outcome) throw outcome.error;
       const { value } = outcome;
       return typeof value === 'object' ? codec.decodeStored(value) : value;
     }
   }
 
-  #start(flights: Map<string, Flight>, id: string, load: Load): Flight {
+  #start(flights: ChurnMap<string, Flight>, id: string, load: Load): Flight {
     const { promise: ended, resolve } = withResolvers<Awaited<Flight['ended']>>();
     const end: typeof resolve = (result) => {
       if (flights.get(id) === flight) flights.delete(id);

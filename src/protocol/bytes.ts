@@ -32,7 +32,7 @@ export function isBytes(value: unknown): value is Uint8Array {
 /** Copies `bytes[at, end)` into a plain `Uint8Array`. `Buffer.slice` would return a view. */
 export function copyBytes(bytes: Uint8Array, at = 0, end = bytes.length): Uint8Array<ArrayBuffer> {
   const copy = new Uint8Array(end - at);
-  copy.set(bytes.subarray(at, end));
+  copy.set(at === 0 && end === bytes.length ? bytes : bytes.subarray(at, end));
   return copy;
 }
 

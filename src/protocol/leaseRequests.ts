@@ -1,7 +1,7 @@
 /** The requests of leases, and the response to LEASE (`docs/internals/protocol.md`). */
 import type { Key } from './apiTypes.js';
 import { errorOfStatus } from './errors.js';
-import type { Request } from './request.js';
+import { newRequest, type Request } from './request.js';
 import type { ResponseReader } from './responseReader.js';
 import { STATUS } from './status.js';
 import {
@@ -17,16 +17,23 @@ export type LeaseResult<T> =
   | { readonly kind: 'value'; readonly entry: T }
   | { readonly kind: 'granted' | 'held'; readonly version: bigint; readonly remainingMs: number };
 
+function requestOf(opcode: number, key: Key, flags: number, version: bigint, ttlMs?: number) {
+  const request = newRequest(opcode, key, flags);
+  request.version = version;
+  request.ttlMs = ttlMs;
+  return request;
+}
+
 /** `replaces` is the version of a stored value that counts as missing. */
 export function leaseRequest(key: Key, leaseMs: number, replaces?: bigint): Request {
   const flags = FLAG_TTL | (replaces === undefined ? 0 : FLAG_VERSION);
-  return { id: 0, opcode: OP_LEASE, flags, key, ttlMs: leaseMs, version: replaces ?? 0n };
+  return requestOf(OP_LEASE, key, flags, replaces ?? 0n, leaseMs);
 }
 
 /** Like `leaseRequest`, but `NOT_FOUND` if the key has no value. */
 export function replaceByLeaseRequest(key: Key, leaseMs: number, version: bigint): Request {
   const flags = FLAG_TTL | FLAG_VERSION | FLAG_IF_PRESENT;
-  return { ...leaseRequest(key, leaseMs, version), flags };
+  return requestOf(OP_LEASE, key, flags, version, leaseMs);
 }
 
 /** `readValue` reads the key's value, if the response has one. */
@@ -41,17 +48,20 @@ export function readLease<T>(
   return { kind, version: response.version() ?? 0n, remainingMs: response.ttlMs() ?? 0 };
 }
 
-/** Converts a SET to the FILL of the lease `version`, which replaces its `ifVersion`. */
+/** Turns a SET into the FILL of the lease `version`, which replaces its `ifVersion`. */
 export function fillRequest(set: Request, version: bigint): Request {
-  return { ...set, opcode: OP_FILL, flags: (set.flags ?? 0) | FLAG_VERSION, version };
+  set.opcode = OP_FILL;
+  set.flags = (set.flags ?? 0) | FLAG_VERSION;
+  set.version = version;
+  return set;
 }
 
 export function releaseRequest(key: Key, version: bigint): Request {
-  return { id: 0, opcode: OP_FILL, flags: FLAG_VERSION | FLAG_NO_VALUE, key, version };
+  return requestOf(OP_FILL, key, FLAG_VERSION | FLAG_NO_VALUE, version);
 }
 
 /** Makes the lease `version` end `leaseMs` from now. */
 export function renewRequest(key: Key, version: bigint, leaseMs: number): Request {
   const flags = FLAG_VERSION | FLAG_NO_VALUE | FLAG_TTL;
-  return { id: 0, opcode: OP_FILL, flags, key, version, ttlMs: leaseMs };
+  return requestOf(OP_FILL, key, flags, version, leaseMs);
 }

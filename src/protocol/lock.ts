@@ -1,7 +1,7 @@
 /** The requests LOCK and UNLOCK of the strong keyspace (`docs/internals/protocol.md`). */
 import type { Key } from './apiTypes.js';
 import { InvalidArgumentError } from './errors.js';
-import type { Request } from './request.js';
+import { newRequest, type Request } from './request.js';
 import {
   FLAG_CURSOR,
   FLAG_IF_PRESENT,
@@ -45,16 +45,30 @@ export function lockRequest(
   { ifPresent = false, wait }: LockRequestOptions = {},
 ): Request {
   const flags = FLAG_TTL | FLAG_WITH_META | (ifPresent ? FLAG_IF_PRESENT : 0);
-  const request = { ...unlockRequest(key, owner), opcode: OP_LOCK, flags, ttlMs };
-  if (wait === undefined) return request;
-  const fields = { limit: wait.holdMs, cursor: BigInt(wait.attempt) };
-  return { ...request, ...fields, flags: flags | FLAG_LIMIT | FLAG_CURSOR };
+  const request = ownerRequest(
+    OP_LOCK,
+    key,
+    owner,
+    wait ? flags | FLAG_LIMIT | FLAG_CURSOR : flags,
+  );
+  request.ttlMs = ttlMs;
+  request.limit = wait?.holdMs;
+  request.cursor = wait && BigInt(wait.attempt);
+  return request;
 }
 
 /** With `attempt`, it only drops a waiter whose latest request had that number. */
 export function unlockRequest(key: Key, owner: string | Uint8Array, attempt?: bigint): Request {
-  const request = { id: 0, opcode: OP_UNLOCK, namespace: NAMESPACE_STRONG, key, value: owner };
-  return attempt === undefined ? request : { ...request, flags: FLAG_CURSOR, cursor: attempt };
+  const request = ownerRequest(OP_UNLOCK, key, owner, attempt === undefined ? 0 : FLAG_CURSOR);
+  request.cursor = attempt;
+  return request;
+}
+
+function ownerRequest(opcode: number, key: Key, owner: string | Uint8Array, flags: number) {
+  const request = newRequest(opcode, key, flags);
+  request.namespace = NAMESPACE_STRONG;
+  request.value = owner;
+  return request;
 }
 
 export function isLockOpcode(opcode: number): boolean {

@@ -87,6 +87,10 @@ const UNCACHED_KEYS_AT = 180;
 /** An interruption can leave a cached key without its text, and the cache cannot be emptied. */
 let mayCacheKeys = true;
 
+/** For a small value, a copy costs less than the `Buffer` and the `DataView` of a new source. */
+const SCRATCH_BYTES = 4096;
+const scratch = asBufferInNode(new Uint8Array(UNCACHED_KEYS_AT + SCRATCH_BYTES));
+
 const PACK_BUFFER_BYTES = 8192;
 
 /** Encodes a result of `toPackable`. */
@@ -106,10 +110,9 @@ export function unpack(bytes: Uint8Array, at: number, end: number): unknown {
     clearSource();
     mayCacheKeys = false;
   }
-  const source = isShared(bytes) ? copyBytes(bytes, at, end) : bytes.subarray(at, end);
   isUnpacking = true;
   try {
-    const value = unpackAll(source);
+    const value = unpackAll(bytes, at, end);
     isUnpacking = false;
     return value;
   } catch (error) {
@@ -120,10 +123,13 @@ export function unpack(bytes: Uint8Array, at: number, end: number): unknown {
 }
 
 /** msgpackr gives nested bytes the class of its source. */
-function unpackAll(source: Uint8Array): unknown {
-  if (mayCacheKeys || source.length >= UNCACHED_KEYS_AT)
+function unpackAll(bytes: Uint8Array, at: number, end: number): unknown {
+  const start = mayCacheKeys ? 0 : UNCACHED_KEYS_AT;
+  if (end - at > SCRATCH_BYTES) {
+    const source = isShared(bytes) ? copyBytes(bytes, at, end) : bytes.subarray(at, end);
     return packr.unpack(asBufferInNode(source));
-  const padded = new Uint8Array(UNCACHED_KEYS_AT + source.length);
-  padded.set(source, UNCACHED_KEYS_AT);
-  return packr.unpack(asBufferInNode(padded), { start: UNCACHED_KEYS_AT });
+  }
+  if (at === end) throw new TypeError('it is empty');
+  scratch.set(bytes.subarray(at, end), start);
+  return packr.unpack(scratch, { start, end: start + end - at });
 }

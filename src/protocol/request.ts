@@ -14,6 +14,7 @@ import {
   FLAG_LIMIT,
   FLAG_TTL,
   FLAG_VERSION,
+  LEVEL_DEFAULT,
   MAX_KEY_BYTES,
   REQUEST_DEADLINE_AT,
   REQUEST_ENCODING_AT,
@@ -38,22 +39,50 @@ export interface Request {
   /** `ENCODING_…` of the value. */
   encoding?: number;
   /** Relative TTL in milliseconds; needs `FLAG_TTL`. */
-  ttlMs?: number;
-  version?: bigint;
-  delta?: bigint;
-  initial?: bigint;
-  cursor?: bigint;
-  limit?: number;
+  ttlMs?: number | undefined;
+  version?: bigint | undefined;
+  delta?: bigint | undefined;
+  initial?: bigint | undefined;
+  cursor?: bigint | undefined;
+  limit?: number | undefined;
   /** Absolute expiry in Unix milliseconds; needs `FLAG_EXPIRY`. */
-  expiryMs?: number;
+  expiryMs?: number | undefined;
   /** If it is set, `key` is a name in this database. Otherwise it is the stored key. */
   database?: number | undefined;
   /** Needs `FLAG_AUTHOR`. */
   author?: number;
   /** A string is written as UTF-8. */
-  key?: string | Uint8Array;
+  key?: string | Uint8Array | undefined;
   /** The encoded value; a string is written as UTF-8. */
   value?: string | Uint8Array | undefined;
+}
+
+export type FullRequest = Request & { flags: number };
+
+/**
+ * Every request of a client starts here, and has all fields from the start. With one hidden class,
+ * V8 reads them several times faster. For the same reason, a request is changed and not spread.
+ */
+export function newRequest(opcode: number, key: Request['key'], flags = 0): FullRequest {
+  return {
+    id: 0,
+    opcode,
+    level: LEVEL_DEFAULT,
+    namespace: 0,
+    flags,
+    deadlineMs: 0,
+    encoding: 0,
+    ttlMs: undefined,
+    version: undefined,
+    delta: undefined,
+    initial: undefined,
+    cursor: undefined,
+    limit: undefined,
+    expiryMs: undefined,
+    database: undefined,
+    key,
+    value: undefined,
+  };
 }
 
 /** Optional fields appear on the wire in the order of their flag bits. */

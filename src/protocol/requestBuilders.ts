@@ -20,7 +20,7 @@ import type {
 } from './apiTypes.js';
 import { checkOptions, optionNames } from './arguments.js';
 import { InvalidArgumentError } from './errors.js';
-import type { Request } from './request.js';
+import { type FullRequest, newRequest, type Request } from './request.js';
 import { encodeSiblingWrite, parseContext } from './siblings.js';
 import { encodeValue, encodingOf } from './value.js';
 import {
@@ -38,7 +38,6 @@ import {
   FLAG_TTL,
   FLAG_VERSION,
   FLAG_WITH_META,
-  LEVEL_DEFAULT,
   MAX_KEY_BYTES,
   MAX_SCAN_LIMIT,
   MAX_TTL_MS,
@@ -81,8 +80,6 @@ export function parseTtl(ttl: Ttl): number | undefined {
   if (ttlMs > MAX_TTL_MS) throwInvalidTtl(ttl, 'it must be at most 34 years');
   return ttlMs;
 }
-
-const MAX_I64 = 2n ** 63n - 1n;
 
 /** Options accepted by every client call. The embedded cache ignores them. */
 export const CALL_OPTIONS = ['timeoutMs', 'level', 'retryWrites', 'nearCache', 'signal'];
@@ -127,21 +124,6 @@ export function checkKey(key: Key): Key {
   return key;
 }
 
-/** It has the fields that the sender fills in, and the shape of a SET, which V8 runs faster. */
-function newRequest(opcode: number, key: Key | undefined): Request & { flags: number } {
-  if (key === undefined) return { id: 0, opcode, flags: 0 };
-  return {
-    id: 0,
-    opcode,
-    flags: 0,
-    key,
-    level: LEVEL_DEFAULT,
-    deadlineMs: 0,
-    encoding: 0,
-    value: undefined,
-  };
-}
-
 const countOf = (option: unknown): number => (option === undefined || option === false ? 0 : 1);
 
 function checkExclusive(names: string, first: unknown, second: unknown, third?: unknown): void {
@@ -150,7 +132,7 @@ function checkExclusive(names: string, first: unknown, second: unknown, third?: 
   }
 }
 
-function addExpiry(request: Request & { flags: number }, expiry: Expiry): void {
+function addExpiry(request: FullRequest, expiry: Expiry): void {
   checkExclusive('ttl and expiresAt', expiry.ttl, expiry.expiresAt);
   if (expiry.ttl !== undefined) addTtl(request, expiry.ttl);
   if (expiry.expiresAt === undefined) return;
@@ -162,14 +144,14 @@ function addExpiry(request: Request & { flags: number }, expiry: Expiry): void {
   request.expiryMs = expiryMs;
 }
 
-function addTtl(request: Request & { flags: number }, ttl: Ttl): void {
+function addTtl(request: FullRequest, ttl: Ttl): void {
   const ttlMs = parseTtl(ttl);
   if (ttlMs === undefined) return;
   request.flags |= FLAG_TTL;
   request.ttlMs = ttlMs;
 }
 
-function addVersion(request: Request & { flags: number }, version: bigint | undefined): void {
+function addVersion(request: FullRequest, version: bigint | undefined): void {
   if (version === undefined) return;
   if (typeof version !== 'bigint' || version < 0n || version > MAX_U64) {
     throw new InvalidArgumentError(
@@ -195,7 +177,7 @@ export function metaRequest(key: Key, options?: object): Request {
   return request;
 }
 
-function addConditions(request: Request & { flags: number }, options: SetWithMetaOptions): void {
+function addConditions(request: FullRequest, options: SetWithMetaOptions): void {
   checkExclusive('ttl, expiresAt and keepTtl', options.ttl, options.expiresAt, options.keepTtl);
   checkExclusive('ifAbsent and ifPresent', options.ifAbsent, options.ifPresent);
   checkExclusive('ifAbsent and ifVersion', options.ifAbsent, options.ifVersion);
@@ -215,18 +197,9 @@ export function setRequest(
   withMeta = false,
 ): Request {
   checkOptions(options, SET_OPTIONS);
-  const encoding = encodingOf(value);
-  // One literal, because adding the value later allocates.
-  const request = {
-    id: 0,
-    opcode: OP_SET,
-    flags: 0,
-    key: checkKey(key),
-    level: LEVEL_DEFAULT,
-    deadlineMs: 0,
-    encoding,
-    value: encodeValue(value, encoding),
-  };
+  const request = newRequest(OP_SET, checkKey(key));
+  request.encoding = encodingOf(value);
+  request.value = encodeValue(value, request.encoding);
   if (options !== undefined) addConditions(request, options);
   if (withMeta) request.flags |= FLAG_WITH_META;
   return request;
@@ -252,12 +225,9 @@ export function touchRequest(key: Key, ttl: Ttl | Date, options?: TouchOptions):
 }
 
 function toInt64(name: string, value: number | bigint): bigint {
-  const isInteger = typeof value === 'bigint' || Number.isSafeInteger(value);
-  const big = isInteger ? BigInt(value) : MAX_U64;
-  if (big > MAX_I64 || big < -MAX_I64 - 1n) {
-    throw new InvalidArgumentError(`${name} must be an integer of at most 64 bits`);
-  }
-  return big;
+  if (Number.isSafeInteger(value)) return BigInt(value);
+  if (typeof value === 'bigint' && BigInt.asIntN(64, value) === value) return value;
+  throw new InvalidArgumentError(`${name} must be an integer of at most 64 bits`);
 }
 
 /** Negates a delta, without producing `-0`. */
@@ -283,7 +253,9 @@ export function incrRequest(key: Key, delta: number | bigint, options?: IncrOpti
 
 /** Builds the GET of a key's siblings. */
 export function getSiblingsRequest(key: Key, options?: object): Request {
-  return { ...getRequest(key, false, options), encoding: TYPE_SIBLINGS };
+  const request = getRequest(key, false, options);
+  request.encoding = TYPE_SIBLINGS;
+  return request;
 }
 
 /** Builds a PUT_SIBLING. Also throws `BadContextError`. */

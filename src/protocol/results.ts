@@ -47,8 +47,29 @@ export function readBigCounter(response: ResponseReader): bigint | undefined {
   return BigInt(text);
 }
 
+const MINUS = 0x2d;
+const ZERO = 0x30;
+/** Up to this many digits, an integer is safe. */
+const SAFE_DIGITS = 15;
+
+/** The decimal integer in `bytes[at, end)`; undefined if it is none, or may not be safe. */
+export function readSmallInteger(bytes: Uint8Array, at: number, end: number): number | undefined {
+  const digitsAt = bytes[at] === MINUS ? at + 1 : at;
+  if (digitsAt >= end || end - digitsAt > SAFE_DIGITS) return undefined;
+  let value = 0;
+  for (let it = digitsAt; it < end; it++) {
+    const digit = (bytes[it] as number) - ZERO;
+    if (digit < 0 || digit > 9) return undefined;
+    value = 10 * value + digit;
+  }
+  return digitsAt === at ? value : 0 - value;
+}
+
 /** Like `readBigCounter`, as a number. Throws `UnsafeIntegerError` beyond the safe range. */
 export function readCounter(response: ResponseReader): number | undefined {
+  const { bytes, bodyAt, bodyEnd } = response;
+  const small = response.status === OK ? readSmallInteger(bytes, bodyAt, bodyEnd) : undefined;
+  if (small !== undefined) return small;
   const value = readBigCounter(response);
   if (value === undefined) return undefined;
   const number = Number(value);
@@ -90,6 +111,11 @@ export function readScanPage(response: ResponseReader): ScanPage<string> {
 /** A page of keys as bytes. */
 export function readRawScanPage(response: ResponseReader): ScanPage<Uint8Array> {
   return scanPage(response, copyBytes);
+}
+
+/** A page of keys as views of one copy of the response. */
+export function readScanPageViews(response: ResponseReader): ScanPage<Uint8Array> {
+  return scanPage(response.copy(), (bytes, at, end) => bytes.subarray(at, end));
 }
 
 /** Throws unless the status is OK. */

@@ -6,8 +6,8 @@
  */
 import { u16At } from './bytes.js';
 import { InvalidArgumentError } from './errors.js';
-import { FrameWriter } from './frameWriter.js';
-import { readText, textBytes } from './text.js';
+import { encodeInSlab } from './slab.js';
+import { maxTextBytes, readText, requireWellFormed, textBytes } from './text.js';
 import type { StoredValue } from './typedValue.js';
 import { ENCODING_CUSTOM, ENCODING_GZIP } from './wire.js';
 
@@ -33,14 +33,18 @@ export function isToken(token: unknown): token is string {
   return typeof token === 'string' && TOKEN.test(token);
 }
 
+const isTooLong = (name: string): boolean =>
+  maxTextBytes(name) > MAX_TAG_BYTES && textBytes(name).length > MAX_TAG_BYTES;
+
 /** Returns a copy without duplicates. Throws `InvalidArgumentError`. */
 export function checkTags(tags: readonly string[], limit = MAX_TAGS): string[] {
   if (!Array.isArray(tags)) throw new InvalidArgumentError('tags must be an array of strings');
   const names = [...new Set<string>(tags)];
   if (names.length > limit) throw new InvalidArgumentError(`an entry has at most ${limit} tags`);
   for (const name of names) {
-    if (typeof name !== 'string' || name === '' || textBytes(name).length > MAX_TAG_BYTES)
+    if (typeof name !== 'string' || name === '' || isTooLong(name))
       throw new InvalidArgumentError(`a tag must be a string of 1 to ${MAX_TAG_BYTES} bytes`);
+    requireWellFormed(name);
   }
   return names;
 }
@@ -51,17 +55,17 @@ export function encodeTaggedEntry(
   value: string | Uint8Array,
   encoding: number,
 ): Uint8Array {
-  const writer = new FrameWriter(value.length + 64 * (tags.size + 1));
-  writer.data(Uint8Array.of(tags.size));
-  for (const [name, token] of tags) {
-    const nameBytes = textBytes(name);
-    writer.u16(nameBytes.length);
-    writer.data(nameBytes);
-    writer.data(token);
-  }
-  writer.data(Uint8Array.of(encoding));
-  writer.data(value);
-  return writer.frame();
+  return encodeInSlab((writer) => {
+    writer.u8(tags.size);
+    for (const [name, token] of tags) {
+      const lengthAt = writer.extend(2);
+      writer.data(name);
+      writer.view.setUint16(lengthAt, writer.at - lengthAt - 2, true);
+      writer.data(token);
+    }
+    writer.u8(encoding);
+    writer.data(value);
+  });
 }
 
 /** The offset of the value, which is beyond the end if the entry is truncated. */

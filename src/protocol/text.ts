@@ -81,12 +81,21 @@ function readLong(bytes: Uint8Array, at: number, end: number): string {
 /** Decodes `bytes[at, end)` as UTF-8; invalid sequences become U+FFFD. */
 export function readText(bytes: Uint8Array, at = 0, end = bytes.length): string {
   if (end - at > SHORT_READ) return readLong(bytes, at, end);
+  let allBits = 0;
+  for (let i = at; i < end; i++) allBits |= bytes[i] as number;
+  if (allBits > 0x7f) return readLong(bytes, at, end);
+  // Each concatenation makes a string, so it adds four characters where it can.
   let text = '';
-  for (let i = at; i < end; i++) {
-    const byte = bytes[i] as number;
-    if (byte > 0x7f) return readLong(bytes, at, end);
-    text += String.fromCharCode(byte);
+  let i = at;
+  for (; i + 4 <= end; i += 4) {
+    text += String.fromCharCode(
+      bytes[i] as number,
+      bytes[i + 1] as number,
+      bytes[i + 2] as number,
+      bytes[i + 3] as number,
+    );
   }
+  for (; i < end; i++) text += String.fromCharCode(bytes[i] as number);
   return text;
 }
 

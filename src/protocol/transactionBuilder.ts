@@ -3,8 +3,7 @@ import type { Key, Ttl } from './apiTypes.js';
 import { checkOptions, optionNames } from './arguments.js';
 import { type Codec, DEFAULT_CODEC } from './codec.js';
 import { InvalidArgumentError, withUnknownOutcome } from './errors.js';
-import { FrameWriter } from './frameWriter.js';
-import { encodeRequest, type Request } from './request.js';
+import { encodeRequest, newRequest, type Request } from './request.js';
 import {
   checkKey,
   delRequest,
@@ -15,6 +14,7 @@ import {
 } from './requestBuilders.js';
 import { ResponseReader } from './responseReader.js';
 import { readBigCounter, readOk } from './results.js';
+import { encodeInSlab } from './slab.js';
 import { STATUS } from './status.js';
 import { MAX_TRANSACTION_STEPS, SECTION } from './transaction.js';
 import {
@@ -95,17 +95,20 @@ const OPERATION_FIELDS: ReadonlyMap<unknown, ReadonlySet<string>> = new Map(
   }).map(([op, fields]) => [op, new Set(['op', 'key', ...fields])]),
 );
 
+function asComparison(request: Request): Request {
+  request.opcode = OP_COMPARE;
+  return request;
+}
+
 function comparisonRequest(comparison: Comparison, codec: Codec): Request {
   checkOptions(comparison ?? null, COMPARISON_FIELDS);
   const key = checkKey(comparison.key);
   if (Object.keys(comparison).length === 2) {
-    const opcode = OP_COMPARE;
-    if ('value' in comparison)
-      return { ...setRequest(key, codec.encode(comparison.value)), opcode };
+    if ('value' in comparison) return asComparison(setRequest(key, codec.encode(comparison.value)));
     if ('absent' in comparison && typeof comparison.absent === 'boolean')
-      return { id: 0, opcode, key, flags: comparison.absent ? FLAG_IF_ABSENT : FLAG_IF_PRESENT };
+      return newRequest(OP_COMPARE, key, comparison.absent ? FLAG_IF_ABSENT : FLAG_IF_PRESENT);
     if ('version' in comparison && typeof comparison.version === 'bigint')
-      return { ...delRequest(key, { ifVersion: comparison.version }), opcode };
+      return asComparison(delRequest(key, { ifVersion: comparison.version }));
   }
   throw new InvalidArgumentError(
     'a comparison has a key and exactly one of version (a bigint), value and absent (a boolean)',
@@ -144,7 +147,8 @@ function operationRequest(operation: TransactionOperation, codec: Codec): Reques
     throw new InvalidArgumentError(`op must be one of: ${[...OPERATION_FIELDS.keys()].join(', ')}`);
   checkOptions(operation, fields);
   const request = plainRequest(operation, codec);
-  return { ...request, flags: (request.flags ?? 0) | FLAG_WITH_META };
+  request.flags = (request.flags ?? 0) | FLAG_WITH_META;
+  return request;
 }
 
 function sectionOf<T>(
@@ -155,7 +159,11 @@ function sectionOf<T>(
 ): Request[] {
   if (items !== undefined && !Array.isArray(items))
     throw new InvalidArgumentError(`${name} must be an array`);
-  return Array.from(items ?? [], (item: T) => ({ ...build(item, codec), id: SECTION[name] }));
+  return [...(items ?? [])].map((item: T) => {
+    const request = build(item, codec);
+    request.id = SECTION[name];
+    return request;
+  });
 }
 
 /** Throws `InvalidArgumentError`. The node checks that all keys are in one slot. */
@@ -176,9 +184,12 @@ export function requestOfSteps(steps: readonly Request[]): Request & { value: Ui
       `a transaction has 1 to ${MAX_TRANSACTION_STEPS} comparisons and operations`,
     );
   }
-  const writer = new FrameWriter(256);
-  for (const step of steps) encodeRequest(writer, step);
-  return { id: 0, opcode: OP_TXN, namespace: NAMESPACE_STRONG, key, value: writer.frame() };
+  const request = newRequest(OP_TXN, key);
+  request.namespace = NAMESPACE_STRONG;
+  request.value = encodeInSlab((writer) => {
+    for (const step of steps) encodeRequest(writer, step);
+  });
+  return request as Request & { value: Uint8Array };
 }
 
 function resultOf(response: ResponseReader, codec: Codec): OperationResult {

@@ -7,11 +7,11 @@
  */
 import { messageOf } from '../base/errors.js';
 import { copyToBuffer } from './bytes.js';
-import { InvalidArgumentError, SerializerMismatchError, ValueError } from './errors.js';
-import { pack, unpack } from './messagePack.js';
+import { SerializerMismatchError, ValueError } from './errors.js';
+import { unpack } from './messagePack.js';
 import { readText } from './text.js';
 import { formatOf, type TypedValue, toTypedValue } from './typedValue.js';
-import { toPackable } from './valueValidation.js';
+import { packValue, toPackable } from './valueValidation.js';
 import {
   ENCODING_GZIP,
   ENCODING_JSON,
@@ -45,15 +45,6 @@ export function checkValue(value: unknown): void {
   if (encodingOf(value) === ENCODING_MSGPACK && !(value instanceof PackedValue)) toPackable(value);
 }
 
-function encodeStructured(value: unknown): Uint8Array {
-  const packable = toPackable(value);
-  try {
-    return pack(packable);
-  } catch (cause) {
-    throw new InvalidArgumentError(`the value cannot be encoded: ${messageOf(cause)}`, { cause });
-  }
-}
-
 /**
  * Encodes a value for `Request.value`. Strings and bytes are returned as is, without a copy. Throws
  * `InvalidArgumentError`, naming the path, if a part of the value would not come back as it is.
@@ -61,7 +52,7 @@ function encodeStructured(value: unknown): Uint8Array {
 export function encodeValue(value: unknown, encoding = encodingOf(value)): string | Uint8Array {
   if (typeof value === 'string') return value;
   if (value instanceof PackedValue) return value.bytes;
-  return encoding === ENCODING_MSGPACK ? encodeStructured(value) : (value as Uint8Array);
+  return encoding === ENCODING_MSGPACK ? packValue(value) : (value as Uint8Array);
 }
 
 function decodeStructured(bytes: Uint8Array, at: number, end: number): unknown {

@@ -2,7 +2,8 @@
  * Decides which values can be stored: those that come back as they went in. The rules are in
  * `docs/guides/client.md`. A MessagePack encoder accepts almost anything and drops what it does not
  * understand, so every value is first copied into a tree of types that are known to survive. The
- * copy also means that each getter and `toJSON` method runs once.
+ * copy also means that each getter and `toJSON` method runs once. Plain objects and arrays are most
+ * of any value, so they are encoded while they are checked, which halves the cost.
  *
  * Built-in types are recognized by name, not with `instanceof`, because test runners such as Jest
  * create values in several realms.
@@ -11,7 +12,17 @@ import { consistsOf, DIGITS, isWellFormed, WORD_CHARACTERS } from '../base/chara
 import { messageOf } from '../base/errors.js';
 import { isBuffer } from './bytes.js';
 import { InvalidArgumentError } from './errors.js';
-import { EscapedString, MapEntries, ObjectEntries } from './messagePack.js';
+import type { FrameWriter } from './frameWriter.js';
+import { EscapedString, MapEntries, ObjectEntries, pack } from './messagePack.js';
+import {
+  ARRAY,
+  MAP,
+  writeConstant,
+  writeCount,
+  writeNumber,
+  writeString,
+} from './messagePackWriter.js';
+import { encodeInSlab } from './slab.js';
 
 /** The deepest nesting of objects. msgpackr is recursive, and must not overflow the stack. */
 export const MAX_VALUE_DEPTH = 200;
@@ -28,6 +39,9 @@ const SHOWN_STEPS = 20;
  */
 const needsEscaping = (text: string): boolean =>
   text.charCodeAt(0) === 0xfeff || !isWellFormed(text);
+
+/** msgpackr renames `__proto__` when decoding. */
+const isAlteredKey = (key: string): boolean => key === '__proto__' || needsEscaping(key);
 
 const isIdentifier = (name: string): boolean =>
   consistsOf(name, `${WORD_CHARACTERS}$`) && !DIGITS.includes(name.charAt(0));
@@ -91,6 +105,12 @@ function checkJsonType(value: unknown): void {
   if (ArrayBuffer.isView(value) || NOT_IN_JSON.includes(tagOf(value))) refuse(tagOf(value));
 }
 
+/** Whether an object is an array or a record of this realm that nothing converts. Runs no getter. */
+function isPlain(value: object): boolean {
+  const prototype = Array.isArray(value) ? Array.prototype : Object.prototype;
+  return Object.getPrototypeOf(value) === prototype && !('then' in value || 'toJSON' in value);
+}
+
 /** One traversal of a value. After an exception, `path` leads to the part that caused it. */
 class Traversal {
   readonly #steps: Step[] = [];
@@ -123,14 +143,65 @@ class Traversal {
       const step = this.#steps.at(-1) ?? '';
       return this.copy(toJSON.call(value, typeof step === 'object' ? '' : String(step)), false);
     }
+    this.#enter(value);
+    const copy = Array.isArray(value) ? this.#copyArray(value) : this.#copyInstance(value);
+    this.#ancestors.pop();
+    return copy;
+  }
+
+  #enter(value: object): void {
     if (this.#ancestors.includes(value)) throw new TypeError('it is a circular reference');
     if (this.#ancestors.push(value) > MAX_VALUE_DEPTH) {
       throw new RangeError(`it is nested more than ${MAX_VALUE_DEPTH} levels deep`);
     }
     checkSymbolKeys(value);
-    const copy = Array.isArray(value) ? this.#copyArray(value) : this.#copyInstance(value);
+  }
+
+  /** Appends the bytes that `pack` would make of the value's copy. */
+  write(writer: FrameWriter, value: unknown): void {
+    if (typeof value === 'number') writeNumber(writer, value);
+    else if (typeof value === 'string' && !needsEscaping(value)) writeString(writer, value);
+    else if (typeof value === 'boolean' || value === null) writeConstant(writer, value);
+    else if (typeof value !== 'object' || !isPlain(value)) this.#writeCopy(writer, value);
+    else if (Array.isArray(value)) this.#writeArray(writer, value);
+    else this.#writeObject(writer, value as Record<string, unknown>);
+  }
+
+  #writeCopy(writer: FrameWriter, value: unknown): void {
+    const copy = this.copy(value);
+    writer.data(pack(this.#steps.length === 0 ? requireDefined(copy) : copy));
+  }
+
+  #writeArray(writer: FrameWriter, array: readonly unknown[]): void {
+    this.#enter(array);
+    const { length } = array;
+    let holes = 0;
+    writeCount(writer, ARRAY, length);
+    for (let index = 0; index < length; index++) {
+      if (isHole(array, index)) holes++;
+      this.#steps.push(index);
+      this.write(writer, array[index]);
+      this.#steps.pop();
+    }
+    checkOnlyElements(array, length - holes);
     this.#ancestors.pop();
-    return copy;
+  }
+
+  #writeObject(writer: FrameWriter, object: Record<string, unknown>): void {
+    const keys = Object.keys(object);
+    if (keys.some(isAlteredKey)) {
+      this.#writeCopy(writer, object);
+      return;
+    }
+    this.#enter(object);
+    writeCount(writer, MAP, keys.length);
+    for (const key of keys) {
+      writeString(writer, key);
+      this.#steps.push(key);
+      this.write(writer, object[key]);
+      this.#steps.pop();
+    }
+    this.#ancestors.pop();
   }
 
   #copyAt(step: Step, value: unknown): unknown {
@@ -153,14 +224,10 @@ class Traversal {
     const copy: unknown[] = [];
     let holes = 0;
     for (let index = 0; index < length; index++) {
-      if (!(index in array)) holes++;
-      if (holes > 0 && length > MAX_SPARSE_LENGTH) {
-        throw new RangeError(`it is a sparse array of length ${length}; use a Map`);
-      }
+      if (isHole(array, index)) holes++;
       copy.push(this.#copyProperty(array, index));
     }
-    // `Object.keys` would make a string of every index.
-    if (Object.values(array).length > length - holes) refuseProperties(array, length - holes);
+    checkOnlyElements(array, length - holes);
     return copy;
   }
 
@@ -194,8 +261,7 @@ class Traversal {
 
   #copyObject(object: object): unknown {
     const keys = Object.keys(object);
-    // msgpackr renames `__proto__` when decoding.
-    if (keys.some((key) => key === '__proto__' || needsEscaping(key))) {
+    if (keys.some(isAlteredKey)) {
       const entries = keys.map((key) => [this.copy(key), this.#copyProperty(object, key)] as const);
       return this.#isJson ? Object.fromEntries(entries) : new ObjectEntries(entries);
     }
@@ -212,6 +278,17 @@ class Traversal {
       ]),
     );
   }
+}
+
+function isHole(array: readonly unknown[], index: number): boolean {
+  if (index in array) return false;
+  if (array.length <= MAX_SPARSE_LENGTH) return true;
+  throw new RangeError(`it is a sparse array of length ${array.length}; use a Map`);
+}
+
+function checkOnlyElements(array: readonly unknown[], elements: number): void {
+  // `Object.keys` would make a string of every index.
+  if (Object.values(array).length > elements) refuseProperties(array, elements);
 }
 
 /** For a built-in object with properties of its own, which follow its `elements`. */
@@ -257,14 +334,29 @@ export function toJsonData(value: unknown): unknown {
   return copyValue(value, new Traversal(true));
 }
 
+/** Encodes what `toPackable` accepts, and throws like it. The result is a view of a slab. */
+export function packValue(value: unknown): Uint8Array {
+  const traversal = new Traversal(false);
+  try {
+    return encodeInSlab((writer) => traversal.write(writer, value));
+  } catch (cause) {
+    throw refusalOf(traversal, cause);
+  }
+}
+
 function copyValue(value: unknown, traversal: Traversal): unknown {
   try {
-    const packable = traversal.copy(value);
-    if (packable === undefined) throw new TypeError('it is undefined, which stands for a miss');
-    return packable;
+    return requireDefined(traversal.copy(value));
   } catch (cause) {
-    throw new InvalidArgumentError(`cannot store ${traversal.path}: ${messageOf(cause)}`, {
-      cause,
-    });
+    throw refusalOf(traversal, cause);
   }
+}
+
+function requireDefined(copy: unknown): unknown {
+  if (copy === undefined) throw new TypeError('it is undefined, which stands for a miss');
+  return copy;
+}
+
+function refusalOf({ path }: Traversal, cause: unknown): InvalidArgumentError {
+  return new InvalidArgumentError(`cannot store ${path}: ${messageOf(cause)}`, { cause });
 }

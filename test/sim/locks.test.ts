@@ -1,7 +1,9 @@
 /** The client's locks on simulated nodes: the order of waiters, failovers and limits. */
+
 import { setImmediate } from 'node:timers/promises';
 import { expect, it } from 'vitest';
 import { seededRandom } from '../../src/base/random.js';
+import { SlotTable } from '../../src/base/slotTable.js';
 import { acquireLock, type Lock, type LockDeps, type LockOptions } from '../../src/client/lock.js';
 import { DisconnectedError, TimeoutError } from '../../src/protocol/errors.js';
 import { lockRequest, unlockRequest } from '../../src/protocol/lock.js';
@@ -51,7 +53,7 @@ class Contention extends Script {
       control,
       name,
       timeoutMs: 2_000,
-      held: new Set(),
+      held: new SlotTable(),
     };
     const lock = await acquireLock(deps, 'job', { ttl: HOUR_MS, ...options });
     this.order.push(name);

@@ -4,17 +4,18 @@
  */
 import type { Counters } from '../../loading/counters.js';
 import type { Key, Meta } from '../../protocol/apiTypes.js';
+import { checkOptions } from '../../protocol/arguments.js';
 import type { Codec } from '../../protocol/codec.js';
+import { CALL_OPTIONS } from '../../protocol/requestBuilders.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { readTtl } from '../../protocol/results.js';
 import { checkTags } from '../../protocol/taggedEntry.js';
 import { TYPE_TAGGED } from '../../protocol/wire.js';
 import type { CallOptions } from '../options.js';
 import type { ReadResult } from '../singleCall.js';
-import { type GetOptions, mayBeTagged, type Tags } from './tags.js';
+import { adopted, type GetOptions, mayBeTagged, type Tags } from './tags.js';
 
-/** A reader may return a promise, which the promise of its call adopts. */
-const adopted = <T>(result: Promise<T>): T => result as T;
+const OPTIONS = new Set([...CALL_OPTIONS, 'tags']);
 
 export class Reads {
   readonly #tags: Tags;
@@ -60,12 +61,23 @@ export class Reads {
 
   /** Reads a plain value or a valid tagged entry. */
   async getTagged<T>(key: Key, options?: GetOptions): Promise<T | undefined> {
-    return (await this.getTaggedWithMeta<T>(key, options))?.value;
+    const item = this.#counters.countRead(await this.#find(key, options));
+    return item && this.#codec.decodeStored<T>(item.value);
   }
 
-  async getTaggedWithMeta<T>(key: Key, options: GetOptions = {}): Promise<Meta<T> | undefined> {
-    const { tags = [], ...call } = options;
-    const item = this.#counters.countRead(await this.#tags.find(key, checkTags(tags), call));
-    return item && { ...item, value: this.#codec.decodeStored<T>(item.value) };
+  async getTaggedWithMeta<T>(key: Key, options?: GetOptions): Promise<Meta<T> | undefined> {
+    const item = this.#counters.countRead(await this.#find(key, options));
+    if (item === undefined) return undefined;
+    const { value, version, ttlMs } = item;
+    return { value: this.#codec.decodeStored<T>(value), version, ttlMs };
+  }
+
+  #find(key: Key, options: GetOptions | undefined): ReturnType<Tags['find']> {
+    checkOptions(options, OPTIONS);
+    return this.#tags.find(
+      key,
+      options?.tags === undefined ? [] : checkTags(options.tags),
+      options,
+    );
   }
 }

@@ -15,6 +15,8 @@
  * client compares that with the time since the load began, and no two clocks are compared.
  */
 import { ignore } from '../../base/ignore.js';
+import { rejectOnThrow } from '../../base/promises.js';
+import type { SlotTable } from '../../base/slotTable.js';
 import type { TagStore } from '../../loading/cacheAside.js';
 import { entryRequest, NO_TAGS, readEntry } from '../../loading/entry.js';
 import type { Key, Meta, SetOptions } from '../../protocol/apiTypes.js';
@@ -48,7 +50,7 @@ import { readText } from '../../protocol/text.js';
 import { FLAG_NO_VALUE, FLAG_WITH_AGE, TYPE_TAGGED } from '../../protocol/wire.js';
 import { CachedResponse } from '../nearCache/entry.js';
 import type { NearCache } from '../nearCache/nearCache.js';
-import { type CallOptions, timeoutOf } from '../options.js';
+import { type CallOptions, changeOptions, timeoutOf } from '../options.js';
 import type { ClientContext } from '../runtime.js';
 import type { ReadResult } from '../singleCall.js';
 
@@ -77,7 +79,7 @@ export type Send = <T>(request: Request, read: ReadResult<T>, options: CallOptio
 type Step = <T>(request: Request, read: ReadResult<T>, retryWrites?: boolean) => Promise<T>;
 
 /** For each snapshot in progress, the tags that this client has not invalidated since it began. */
-export type PendingSnapshots = Set<Set<string>>;
+export type PendingSnapshots = SlotTable<Set<string>>;
 
 export interface TagsDeps {
   readonly context: ClientContext;
@@ -86,7 +88,8 @@ export interface TagsDeps {
   readonly near: NearCache | undefined;
 }
 
-type Tokens = ReadonlyMap<string, string | undefined>;
+/** In the order of their tags; undefined for a tag without a key. */
+type Tokens = readonly (string | undefined)[];
 
 /** The node's clock counts whole milliseconds. */
 const CLOCK_STEP_MS = 1;
@@ -111,7 +114,8 @@ export function rethrowTagError(error: unknown): never {
 }
 
 /** An old token from a near cache would void a new entry. */
-const fromNode = (options?: CallOptions): CallOptions => ({ ...options, nearCache: false });
+const fromNode = (options?: CallOptions): CallOptions =>
+  changeOptions(options, { nearCache: false });
 
 function bodyText(response: ResponseReader): string {
   return readText(response.bytes, response.bodyAt, response.bodyEnd);
@@ -157,8 +161,13 @@ function checkSnapshot(snapshot: TagSnapshot): TagSnapshot {
 export const mayBeTagged = (response: ResponseReader): boolean =>
   response.status === STATUS.WRONG_TYPE;
 
-const readPlainEntry = (response: ResponseReader) =>
-  mayBeTagged(response) ? 'refused' : readEntry(response);
+/** A reader may return a promise, which the promise of its call adopts. */
+export const adopted = <T>(result: Promise<T>): T => result as T;
+
+/** Whether the entry has each of `tags`, with the token that `tokens` has at the same index. */
+function hasTokens(entry: TagSnapshot, tags: readonly string[], tokens: Tokens): boolean {
+  return tags.every((tag, at) => tokens[at] !== undefined && entry.get(tag) === tokens[at]);
+}
 
 /** True also for `tags: undefined`, which the request builders would refuse as unknown. */
 export function hasTags<T extends object>(options: T | undefined): options is T {
@@ -181,25 +190,27 @@ export class Tags implements TagStore {
     const { context, send } = this.#deps;
     const { clock } = context;
     const deadlineMs = clock.monotonicMs() + timeoutOf(context, options);
-    return (request, read, retryWrites = options?.retryWrites) => {
+    return (request, read, retryWrites) => {
       const timeoutMs = Math.max(1, Math.ceil(deadlineMs - clock.monotonicMs()));
-      const { level, nearCache, signal } = options ?? {};
-      return send(request, read, { level, retryWrites, timeoutMs, nearCache, signal });
+      return send(request, read, changeOptions(options, { timeoutMs, retryWrites }));
     };
   }
 
   /** Like `find`, but tries the faster GET of a plain value first, unless the last had tags. */
-  async lookUp(
+  lookUp(
     key: Key,
     tags: readonly string[],
     options: CallOptions,
   ): Promise<Meta<TaggedEntry> | undefined> {
     if (tags.length > 0) return this.find(key, tags, options);
-    if (!this.#expectsTags) {
-      const plain = await this.#deps.send(getRequest(key, true), readPlainEntry, options);
-      if (plain !== 'refused') return plain;
-    }
-    const item = await this.find(key, tags, options);
+    if (this.#expectsTags) return this.#findAndLearn(key, options);
+    const read: typeof readEntry = (response) =>
+      mayBeTagged(response) ? adopted(this.#findAndLearn(key, options)) : readEntry(response);
+    return this.#deps.send(getRequest(key, true), read, options);
+  }
+
+  async #findAndLearn(key: Key, options: CallOptions): Promise<Meta<TaggedEntry> | undefined> {
+    const item = await this.find(key, [], options);
     this.#expectsTags = item === undefined || item.value.tags.size > 0;
     return item;
   }
@@ -210,7 +221,7 @@ export class Tags implements TagStore {
     tags: readonly string[],
     options?: CallOptions,
   ): Promise<Meta<TaggedEntry> | undefined> {
-    const request = entryRequest(key, options);
+    const request = entryRequest(key);
     const step = this.#begin(options);
     let isNodeHit = false;
     let hasAskedNode = false;
@@ -223,12 +234,17 @@ export class Tags implements TagStore {
       return readToken(response);
     };
     const reading = step(request, read);
-    const [item, named] =
-      tags.length === 0
-        ? [await reading, NO_TAGS]
-        : await Promise.all([reading, this.#read(tags, step, readOne)]);
-    if (item === undefined || item.value.tags.size + named.size === 0) return item;
-    const isValid = await this.#isValid(item.value.tags, named, step, readOne);
+    // The tokens may fail first.
+    if (tags.length > 0) reading.catch(ignore);
+    const tokens = tags.length === 0 ? [] : await this.#read(tags, step, readOne);
+    const item = await reading;
+    if (item === undefined || item.value.tags.size + tags.length === 0) return item;
+    const own = item.value.tags;
+    let isValid = hasTokens(own, tags, tokens);
+    if (isValid && own.size > tags.length) {
+      const others = [...own.keys()].filter((tag) => !tags.includes(tag));
+      isValid = hasTokens(own, others, await this.#read(others, step, readOne));
+    }
     if (!isNodeHit && (hasAskedNode || !isValid)) this.#deps.near?.turnHitIntoMiss();
     if (isValid) return item;
     // The node has counted a hit. This request makes it count a miss instead.
@@ -237,43 +253,39 @@ export class Tags implements TagStore {
   }
 
   async isCurrent(tags: TagSnapshot, options: CallOptions): Promise<boolean> {
-    return this.#isValid(tags, NO_TAGS, this.#begin(fromNode(options)));
+    const names = [...tags.keys()];
+    return hasTokens(tags, names, await this.#read(names, this.#begin(fromNode(options))));
   }
 
-  /** `named` has the current tokens of the tags that the entry must have. */
-  async #isValid(tags: TagSnapshot, named: Tokens, step: Step, read = readToken): Promise<boolean> {
-    const matches = ([tag, token]: [string, string | undefined]): boolean =>
-      token !== undefined && tags.get(tag) === token;
-    if (![...named].every(matches)) return false;
-    const others = [...tags.keys()].filter((tag) => !named.has(tag));
-    return others.length === 0 || [...(await this.#read(others, step, read))].every(matches);
-  }
-
-  async #read(tags: readonly string[], step: Step, read = readToken): Promise<Tokens> {
-    const reads = tags.map((tag) => step(tokenRequest(tag), read));
-    const tokens = await Promise.all(reads).catch(rethrowTagError);
-    return new Map(tokens.map((token, at) => [tags[at] as string, token]));
+  #read(tags: readonly string[], step: Step, read = readToken): Promise<Tokens> {
+    return Promise.all(tags.map((tag) => step(tokenRequest(tag), read))).catch(rethrowTagError);
   }
 
   /** Reads the tokens of `tags`, and creates those that are missing. */
-  async snapshot(tags: readonly string[], options?: CallOptions): Promise<TagSnapshot> {
-    checkCallOptions(options);
-    return this.#snapshot(checkTags(tags), this.#begin(fromNode(options)));
+  snapshot(tags: readonly string[], options?: CallOptions): Promise<TagSnapshot> {
+    return rejectOnThrow(() => {
+      checkCallOptions(options);
+      return this.#snapshot(checkTags(tags), this.#begin(fromNode(options)));
+    });
   }
 
   async #snapshot(tags: readonly string[], step: Step): Promise<TagSnapshot> {
     const { pendingSnapshots } = this.#deps;
     const intact = new Set(tags);
-    pendingSnapshots.add(intact);
+    const slot = pendingSnapshots.add(intact);
     try {
-      const entries = [...(await this.#read(tags, step))].map(async ([tag, found]) => {
+      const found = await this.#read(tags, step);
+      const create = (tag: string): string | Promise<string> =>
         // A token that was created now would outlast the later invalidation.
-        if (found === undefined && !intact.has(tag)) return [tag, this.#newToken()] as const;
-        return [tag, checkToken(found ?? (await this.#create(tag, step)))] as const;
-      });
-      return new Map(await Promise.all(entries));
+        intact.has(tag) ? this.#create(tag, step) : this.#newToken();
+      const tokens = found.includes(undefined)
+        ? await Promise.all(tags.map((tag, at) => found[at] ?? create(tag)))
+        : found;
+      const snapshot = new Map<string, string>();
+      for (const [at, tag] of tags.entries()) snapshot.set(tag, checkToken(tokens[at] as string));
+      return snapshot;
     } finally {
-      pendingSnapshots.delete(intact);
+      pendingSnapshots.delete(slot);
     }
   }
 
@@ -295,7 +307,7 @@ export class Tags implements TagStore {
     options: CallOptions,
   ): Promise<TagSnapshot> {
     // Only one node's own response has the age.
-    const step = this.#begin({ ...fromNode(options), level: 'one' });
+    const step = this.#begin(changeOptions(options, { nearCache: false, level: 'one' }));
     const create = this.#begin(options);
     const read = (tag: string) =>
       step(tokenRequest(tag, FLAG_WITH_AGE), readAgedToken).catch(rethrowTagError);

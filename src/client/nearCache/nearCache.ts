@@ -25,7 +25,7 @@ import { STATUS } from '../../protocol/status.js';
 import { TAG_KEY_PREFIX } from '../../protocol/taggedEntry.js';
 import { FLAG_WITH_META, LEVEL_ONE, OP_GET, TYPE_TAGGED } from '../../protocol/wire.js';
 import type { Batch } from '../batchCall.js';
-import type { Call, CallPolicy } from '../call.js';
+import { type Call, type CallPolicy, changePolicy } from '../call.js';
 import type { CallOptions } from '../options.js';
 import type { Router } from '../routing/router.js';
 import { SingleCall } from '../singleCall.js';
@@ -205,7 +205,7 @@ export class NearCache {
     const onAttempt = (node: string | undefined): void => void (node !== owner.id && release());
     this.#placeholders.set(key, call);
     request.flags = FLAG_WITH_META;
-    return observed(call, { ...call.policy, intent, onAttempt }, (response) => {
+    return observed(call, changePolicy(call.policy, { intent, onAttempt }), (response) => {
       if (!release() || response?.status !== STATUS.OK || owner.runId !== stream.runId) return;
       this.#entries.set(key, new Entry(response, stream, nowMs, this.settings.maxAgeMs));
     });

@@ -1,7 +1,9 @@
 /** The timing of locks, over a scripted strong keyspace. test/sim/locks.test.ts has the queue. */
+
 import { setImmediate } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';
 import { seededRandom } from '../../../src/base/random.js';
+import { SlotTable } from '../../../src/base/slotTable.js';
 import { acquireLock, type LockDeps, type LockOptions } from '../../../src/client/lock.js';
 import { errorOfStatus } from '../../../src/protocol/errors.js';
 import { responseMessage } from '../../../src/protocol/response.js';
@@ -46,7 +48,7 @@ function rig() {
     timers,
     random: seededRandom(1),
     timeoutMs: 5000,
-    held: new Set(),
+    held: new SlotTable(),
   };
   const lock = (options?: LockOptions) =>
     acquireLock(deps as LockDeps, 'job', { ttl: 3000, ...options });

@@ -11,7 +11,13 @@ import type {
 } from '../../../src/client/index.js';
 import { isWatch } from '../../../src/protocol/commands.js';
 import { STATUS } from '../../../src/protocol/status.js';
-import { OP_HELLO, REQUEST_OPCODE_AT } from '../../../src/protocol/wire.js';
+import {
+  OP_FILL,
+  OP_GET,
+  OP_HELLO,
+  OP_LEASE,
+  REQUEST_OPCODE_AT,
+} from '../../../src/protocol/wire.js';
 import { ALL_PERMISSIONS, CLIENT_PERMISSIONS, MIB, Rig, START_MS } from '../../support/rig.js';
 import { FakeEnvironment, type FakeSocket, requestsIn, track } from './support/fakeEnvironment.js';
 
@@ -26,6 +32,8 @@ class Fleet {
   isDown = false;
   /** The responses to these clients are held back. */
   readonly delayed = new Set<Client>();
+  /** The opcodes of each frame that the node has executed. */
+  readonly frames: number[][] = [];
   readonly #clients = new Map<FakeSocket, { client: Client; responses: Uint8Array[] }>();
   readonly #byName = new Map<string, Client>();
   #accepted = 0;
@@ -69,6 +77,7 @@ class Fleet {
         for (const frame of socket.frames.splice(0)) {
           const opcode = frame[REQUEST_OPCODE_AT] as number;
           if (opcode === OP_HELLO || isWatch(opcode)) continue;
+          this.frames.push(requestsIn(frame).map(({ opcode }) => opcode));
           for (const { bytes } of this.rig.send(frame)) responses.push(Uint8Array.from(bytes));
         }
         if (this.delayed.has(client)) continue;
@@ -119,6 +128,62 @@ const DELETES: readonly (readonly [string, (client: Client) => Promise<unknown>]
   ['delMany', (client) => client.delMany(['other', KEY])],
   ['clear', (client) => client.clear()],
 ];
+
+describe('after a miss', () => {
+  async function afterMiss() {
+    const fleet = new Fleet();
+    const client = fleet.connect();
+    const framesOf = async (key: string): Promise<number[][]> => {
+      fleet.frames.length = 0;
+      const result = track(client.getOrSet(key, () => key));
+      await fleet.settle();
+      expect(result.value).toBe(key);
+      return [...fleet.frames];
+    };
+    expect(await framesOf('first')).toEqual([[OP_GET], [OP_LEASE], [OP_FILL]]);
+    return { fleet, client, framesOf };
+  }
+
+  test('the next takes two round trips', async () => {
+    const { framesOf } = await afterMiss();
+    expect(await framesOf('second')).toEqual([[OP_GET, OP_LEASE], [OP_FILL]]);
+  });
+
+  test('a hit takes one, and soon only one request again', async () => {
+    const { framesOf } = await afterMiss();
+    for (let n = 0; n < 9; n++) expect(await framesOf('first')).toEqual([[OP_GET, OP_LEASE]]);
+    expect(await framesOf('first')).toEqual([[OP_GET]]);
+  });
+
+  /** Executes a read and its early lease apart, as two nodes might. */
+  async function between(change: (rig: Rig) => unknown, isLeaseFirst: boolean) {
+    const { fleet, client } = await afterMiss();
+    const { rig } = fleet;
+    rig.set(KEY, 'old');
+    const send = rig.send.bind(rig);
+    vi.spyOn(rig, 'send').mockImplementationOnce((frame) => {
+      const bytes = frame as Uint8Array;
+      const size = Buffer.from(bytes).readUInt32LE(0);
+      const requests = [bytes.subarray(0, size), bytes.subarray(size)];
+      if (isLeaseFirst) requests.reverse();
+      const first = send(requests[0] as Uint8Array);
+      change(rig);
+      return [...first, ...send(requests[1] as Uint8Array)];
+    });
+    const result = track(client.getOrSet(KEY, () => 'new'));
+    await fleet.settle();
+    return { fleet, value: result.value };
+  }
+
+  test('a value that only the lease has seen is not served', async () => {
+    expect((await between((rig) => rig.delete(KEY), true)).value).toBe('new');
+  });
+
+  test('a lease that a hit has made needless is released', async () => {
+    const { fleet } = await between((rig) => rig.delete(KEY), false);
+    expect((await fleet.start()).loader.calls).toBe(1);
+  });
+});
 
 describe('on one client, a value', () => {
   test.each(DELETES)('is reloaded after %s, and only the new load is stored', async (_, change) => {

@@ -3,9 +3,10 @@ import { runInNewContext } from 'node:vm';
 import fc from 'fast-check';
 import { describe, expect, test, vi } from 'vitest';
 import { InvalidArgumentError, ValueError } from '../../../src/protocol/errors.js';
+import { pack } from '../../../src/protocol/messagePack.js';
 import { textBytes } from '../../../src/protocol/text.js';
 import { decodeValue, encodeValue, encodingOf } from '../../../src/protocol/value.js';
-import { MAX_VALUE_DEPTH } from '../../../src/protocol/valueValidation.js';
+import { MAX_VALUE_DEPTH, toPackable } from '../../../src/protocol/valueValidation.js';
 import { ENCODING_MSGPACK, ENCODING_RAW, ENCODING_UTF8 } from '../../../src/protocol/wire.js';
 import { testValueProperties } from '../../support/values.js';
 
@@ -34,6 +35,32 @@ describe('values', () => {
     );
     expect(roundTrip('\ufeffbom')).toBe('\ufeffbom');
     expect(roundTrip('é'.repeat(1000))).toBe('é'.repeat(1000));
+  });
+
+  test('plain data is encoded to the bytes that msgpackr makes of its copy', () => {
+    const expectSameBytes = (value: unknown): void =>
+      deepStrictEqual(stored([value]).bytes, Uint8Array.from(pack(toPackable([value]))));
+    const anything = { withBigInt: true, withDate: true, withMap: true, withSparseArray: true };
+    fc.assert(fc.property(fc.anything({ ...anything, stringUnit: 'binary' }), expectSameBytes));
+    for (const bits of [4, 5, 7, 8, 15, 16, 31, 32]) {
+      for (const size of [2 ** bits - 1, 2 ** bits, 2 ** bits + 1]) {
+        expectSameBytes([size, -size, size + 0.5]);
+        if (bits > 16) continue;
+        expectSameBytes(['x'.repeat(size), 'é'.repeat(size), 'é'.repeat(size >> 1)]);
+        expectSameBytes(new Array(size).fill(0));
+        expectSameBytes(Object.fromEntries(Array.from({ length: size }, (_, n) => [`k${n}`, 0])));
+      }
+    }
+  });
+
+  test('a getter may encode another value', () => {
+    const value = {
+      before: 'a',
+      get inner() {
+        return roundTrip({ nested: [1, 2] });
+      },
+    };
+    expect(roundTrip(value)).toEqual({ before: 'a', inner: { nested: [1, 2] } });
   });
 
   test('bytes pass through', () => {
