@@ -27,6 +27,7 @@ export {
   WORKSPACE_BYTES, L_CUT_WORD, L_CACHE_RECORDS, H_DELETES_HORIZON, H_LOCK_SPINS, KEY_LOCKS,
   KEY_LOCKS_AT, L_WRITING, L_COMMIT, H_DUE_FIELDS_AT, H_ALWAYS_DURABLE, feedRing as feedAt,
   H_EXPIRY_HORIZON, H_INCOMPLETE_DATABASES, H_WITHHELD_END, H_TAKEOVER_VERSION, H_COUNTS_TOUCHES,
+  L_COMMIT_WORD,
 } from "./base/layout";
 export { copyVectors } from "./base/bytes";
 export * from "./base/permissions";

@@ -21,9 +21,9 @@ const NORMAL_PRIORITY = getPriority();
 if (parentPort === null) throw new Error('this module must run in a worker thread');
 const port = parentPort;
 const options = workerData as WalThreadOptions;
-const { diskActivity } = new WalState(options.walState);
-runGroupCommitLoop(options, {
-  device: watchedDevice(encryptedDevice(new DataKeys(options.secrets)), diskActivity),
+const { diskActivity, syncActivity } = new WalState(options.walState);
+await runGroupCommitLoop(options, {
+  device: watchedDevice(encryptedDevice(new DataKeys(options.secrets)), diskActivity, syncActivity),
   clock: systemClock,
   random: systemRandom,
   notify: (message) => port.postMessage(message),

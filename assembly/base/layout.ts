@@ -283,6 +283,8 @@ export const L_DECIDED: u32 = 96;
 export const L_INSERTING: u32 = 100;
 /** The chain in which this lane is replacing a tombstone, 0 = none: see `chainDatabases.ts`. */
 export const L_REVIVING: u32 = 104;
+/** Odd while the lane stores a transaction of another database: see `consistentCut.ts`. */
+export const L_COMMIT_WORD: u32 = 108;
 /** The draft whose nodes this lane is passing to its key, 0 = none: see `commands/draft.ts`. */
 export const L_COMMITTED_DRAFT: u32 = 120;
 /** The tails of the two feed consumers: the data log and replication. */

@@ -27,7 +27,7 @@ import {
 } from "../memory/segment";
 import { abandonSnapshot } from "../memory/snapshot";
 import { clearVersionOf, readClearVersion, setClock } from "../memory/version";
-import { recoverCutWord } from "../table/consistentCut";
+import { recoverCutWord, unmarkCacheCommit } from "../table/consistentCut";
 import { recoverRemoval } from "../table/entry";
 import { recoverFeed } from "../table/feed";
 import { recoverLocks } from "../table/keyLocks";
@@ -98,6 +98,7 @@ function recover(n: u32, now: f64, keepsCommit: bool, keepsSegments: bool): bool
   const isWhole = recoverCutWord(n);
   if (keepsCommit) return isWhole;
   if (isWhole) store<u32>(laneBlock(n), 0, L_DECIDED);
+  unmarkCacheCommit(laneBlock(n));
   recoverLocks(n);
   openGate(n);
   return isWhole;

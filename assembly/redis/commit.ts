@@ -33,7 +33,7 @@ import { isInStagingArea, releaseTemporary } from "../memory/stagingArea";
 import { isStub } from "../memory/stub";
 import { isOversized, isTree } from "../memory/treeNode";
 import { readClearVersion, versionOfTouch } from "../memory/version";
-import { beginDurableCommit, endDurableCommit } from "../table/consistentCut";
+import { markCommit, unmarkCommit } from "../table/consistentCut";
 import { EDIT_HEADER_BYTES, feedFreeBytes, recordedLength } from "../table/feed";
 import {
   awaitUnlocked, awaitWriters, beginKeyWrite, beginLocking, endKeyWrite, endLocking, isLocking,
@@ -439,13 +439,13 @@ export function commitOne(hasSlack: bool): u32 {
 export function beginStoring(): void {
   // This instance may have had no key of the transaction.
   followQuotas();
-  if (isDurable(database())) beginDurableCommit();
+  markCommit(isDurable(database()));
   store<u32>(laneAt, database() + 1, L_DECIDED);
 }
 
 export function endStoring(): void {
   store<u32>(laneAt, 0, L_DECIDED);
-  endDurableCommit();
+  unmarkCommit();
 }
 
 /**

@@ -7,9 +7,12 @@
  *
  * A write lasts from before it is visible until its record is published. A batch of a peer's
  * records and the commit of a transaction are groups of writes, in any arenas, that no cut divides.
+ *
+ * The data log also keeps the transactions of other databases whole. A second word counts their
+ * beginnings and ends, so that they do not look like changes of a durable database.
  */
 import {
-  FEED_LOG, FEED_PEERS, H_FEED_CONSUMERS, L_CUT_WORD, L_DECIDED, laneAt, laneBlock,
+  FEED_LOG, FEED_PEERS, H_FEED_CONSUMERS, L_COMMIT_WORD, L_CUT_WORD, L_DECIDED, laneAt, laneBlock,
 } from "../base/layout";
 
 const WRITE: u32 = 1;
@@ -51,14 +54,21 @@ export function endDurableBatch(): void {
   atomic.store<u32>(laneAt, cutWord() - BATCH, L_CUT_WORD);
 }
 
-export function beginDurableCommit(): void {
-  atomic.store<u32>(laneAt, cutWord() + BEGUN + COMMIT, L_CUT_WORD);
+export function markCommit(isOfDurable: bool): void {
+  if (isOfDurable) atomic.store<u32>(laneAt, cutWord() + BEGUN + COMMIT, L_CUT_WORD);
+  else if (atomic.load<u32>(H_FEED_CONSUMERS) & FEED_LOG)
+    atomic.store<u32>(laneAt, load<u32>(laneAt, L_COMMIT_WORD) + 1, L_COMMIT_WORD);
 }
 
-/** May follow any commit. */
 @inline
-export function endDurableCommit(): void {
+export function unmarkCommit(): void {
   if (cutWord() & COMMIT) atomic.store<u32>(laneAt, cutWord() - COMMIT, L_CUT_WORD);
+  unmarkCacheCommit(laneAt);
+}
+
+export function unmarkCacheCommit(block: usize): void {
+  const word = load<u32>(block, L_COMMIT_WORD);
+  if (word & 1) atomic.store<u32>(block, word + 1, L_COMMIT_WORD);
 }
 
 /** Whether a data log or a replica has the state of an earlier cut, to which a node can return. */

@@ -26,9 +26,9 @@ export class Futex {
     Atomics.notify(this.#words, this.#index);
   }
 
-  /** Calls `callback` once, asynchronously, when the value differs from `expected`. */
-  waitAsync(expected: number, callback: () => void): void {
-    const result = Atomics.waitAsync(this.#words, this.#index, expected);
+  /** Calls back once, asynchronously, when the value differs from `expected` or time is up. */
+  waitAsync(expected: number, callback: () => void, timeoutMs?: number): void {
+    const result = Atomics.waitAsync(this.#words, this.#index, expected, timeoutMs);
     if (result.async) void result.value.then(callback);
     else queueMicrotask(callback);
   }

@@ -6,9 +6,9 @@
  *                           └ dropped ─▶ hints ─▶ sender, once the peer is connected
  *
  * It runs on the main thread, next to the listener and gossip, so each tick does little work. A
- * tick pumps the feeds and does the housekeeping; a wake-up only pumps. While writes are few, the
- * replicator sets its `SleepFlag`, so that each one wakes it, and ticks only for the housekeeping.
- * Durable writes ask for their own cuts, so they alone do not keep the ticks frequent.
+ * tick pumps the feeds and does the housekeeping; a wake-up only pumps. While the threads send
+ * their own writes (`replication/directStream.ts`), it sets its `SleepFlag`, and ticks only for the
+ * housekeeping. A thread wakes it for the writes that it leaves, and before its feed fills up.
  */
 
 import { alignedDelayMs } from '../base/alignedTimers.js';
@@ -26,7 +26,7 @@ import { failFastDevice, writeBehindDevice } from '../persistence/disk/writeBehi
 import type { Pipeline } from '../pipeline/pipeline.js';
 import { firstRequest } from '../protocol/requestReader.js';
 import { OP_CLEAR } from '../protocol/wire.js';
-import { cacheRecordsOf, type FeedReader } from '../store/feedReader.js';
+import type { FeedReader } from '../store/feedReader.js';
 import type { StoreLane } from '../store/lane.js';
 import type { Store } from '../store/store.js';
 import { INITIAL_VERSION } from '../topology/bootstrap.js';
@@ -94,16 +94,10 @@ export interface ReplicatorDeps
   readonly createRemotes?: ((parts: ReplicationParts) => RemoteClusters) | undefined;
 }
 
-/**
- * The delay between ticks lets frames fill, since a frame costs both sides as much as a hundred
- * writes. It is `FRAME_MS` for each peer that was sent one, so that a node's frames per second do
- * not grow with the cluster. A request waiting for acknowledgements has its writes sent at once.
- */
-const FRAME_MS = 5;
+/** The delay between ticks while hints, retries or writes that threads have left need them. */
 const MIN_TICK_MS = 10;
+/** The delay while durable databases are written to, whose writes ask for their own cuts. */
 const MAX_TICK_MS = 50;
-/** Writes leave at once, until their pumps are this far ahead of the rate of the ticks. */
-const BURST_MS = 50;
 /**
  * Delay while asleep. It must be far below what the `CatchUpGate` takes for a pause. It also
  * bounds the delay of a write whose thread died before it could wake the replicator.
@@ -149,15 +143,9 @@ export class Replicator {
   #timer: Timer | undefined;
   #publishing = false;
   #isAsleep = false;
-  /** Whether it is asleep for the cache, while durable databases are written to. */
-  #isOnlyDurable = false;
   #housekeepingDueMs = 0;
-  /** When the pumps so far would have ended, had each been followed by the delay of a tick. */
-  #pacedUntilMs = 0;
-  #pacedRecords = 0;
   /** The sum of the feed positions at the last tick. */
   #tickPosition = 0;
-  #tickCacheRecords = 0;
   readonly repairs: RepairScheduler;
   /** Drops keys that this node no longer owns. */
   readonly cleanup: Cleanup;
@@ -395,10 +383,11 @@ export class Replicator {
   #setPublishing(on: boolean): void {
     if (on === this.#publishing) return;
     this.#publishing = on;
+    if (!on) this.#fanOut.stop();
     this.#deps.store.publish(on, 'peers');
     if (!on) return;
     this.#fanOut.start();
-    this.#schedule(FRAME_MS);
+    this.#schedule(MIN_TICK_MS);
   }
 
   #open(member: Member): void {
@@ -435,17 +424,18 @@ export class Replicator {
     this.#timer = this.#deps.timers.after(pauseMs, () => this.#tick());
   }
 
-  #tick(): void {
+  #tick(isUrgent = false): void {
     if (this.#stopped || !this.#publishing) return;
     const hasWrites = this.#hasUnread();
-    if (!this.#isAsleep || this.#isOnlyDurable || hasWrites) this.#pump();
+    const hadUnsent = this.#fanOut.hasUnsentRecords;
+    if (!this.#isAsleep || hasWrites) this.#pump(isUrgent);
     // A cut shows the log that the positions are exact, also after a change without a record.
     else this.durable?.pump();
     const nowMs = this.#deps.clock.monotonicMs();
     this.notifier.tick(nowMs, this.#notices, this.remotes?.clusters);
     if (!hasWrites || nowMs >= this.#housekeepingDueMs || this.#hasBacklog())
       this.#runHousekeeping(nowMs);
-    this.#scheduleNextTick(nowMs);
+    this.#scheduleNextTick(hadUnsent);
   }
 
   /** Whether hints, a rejoin or remote clusters need every tick. */
@@ -469,58 +459,29 @@ export class Replicator {
     this.remotes?.tick(nowMs);
   }
 
-  #scheduleNextTick(nowMs: number): void {
-    const { sleepFlag, cacheSleepFlag } = this.#deps.progress;
-    const position = this.#position;
-    const needsTicks = this.#exceedsRate(nowMs) || this.#hasBacklog() || this.durable !== undefined;
-    const isActive = (position !== this.#tickPosition && needsTicks) || !!this.durable?.isSending;
-    const hasCacheWrites = (): boolean => cacheRecordsOf(this.#feeds) !== this.#tickCacheRecords;
-    const isOnlyDurable = isActive && this.durable?.isUrgent === false && !this.#hasBacklog();
-    const maySleep = (isOnlyDurable || !isActive) && !this.#isWaiting();
-    sleepFlag.clear();
-    cacheSleepFlag.clear();
-    this.#isAsleep =
-      maySleep &&
-      (isActive ? cacheSleepFlag.trySleep(hasCacheWrites) : sleepFlag.trySleep(this.#hasUnread));
+  /** `hadUnsent` says that the tick has sent writes in place of their threads. */
+  #scheduleNextTick(hadUnsent: boolean): void {
+    const { progress, clock } = this.#deps;
+    const { durable } = this;
+    const position = this.#feeds.reduce((sum, feed) => sum + feed.position, 0);
+    const hasWrites = position !== this.#tickPosition;
     this.#tickPosition = position;
-    this.#tickCacheRecords = cacheRecordsOf(this.#feeds);
-    this.#isOnlyDurable = this.#isAsleep && isActive;
-    if (!this.#isAsleep) this.#schedule(this.#tickMs);
-    else this.#schedule(isActive ? MAX_TICK_MS : alignedDelayMs(this.#deps.clock, ASLEEP_MS));
+    const isActive = hasWrites || durable?.isSending === true;
+    const isUrgent = isActive && (this.#hasBacklog() || durable?.isUrgent === true);
+    progress.sleepFlag.clear();
+    this.#isAsleep = false;
+    if (hadUnsent || isUrgent || this.#isWaiting()) this.#schedule(MIN_TICK_MS);
+    else if (durable !== undefined && isActive) this.#schedule(MAX_TICK_MS);
+    else {
+      this.#isAsleep = progress.sleepFlag.trySleep(this.#hasWork);
+      this.#schedule(this.#isAsleep ? alignedDelayMs(clock, ASLEEP_MS) : MIN_TICK_MS);
+    }
   }
 
-  get #position(): number {
-    return this.#feeds.reduce((sum, feed) => sum + feed.position, 0);
-  }
-
-  get #tickMs(): number {
-    const frames = this.#hasBacklog() || this.notifier.isBusy ? 0 : this.#fanOut.busyPeers;
-    return Math.min(Math.max(frames * FRAME_MS, MIN_TICK_MS), MAX_TICK_MS);
-  }
-
-  /**
-   * Counts the last pump if the cache was written to. Returns true if such pumps come more often
-   * than ticks would, so that the writes have to collect.
-   */
-  #exceedsRate(nowMs: number): boolean {
-    const records = cacheRecordsOf(this.#feeds);
-    if (records === this.#pacedRecords) return false;
-    this.#pacedRecords = records;
-    const aheadMs = Math.min(Math.max(this.#pacedUntilMs - nowMs, 0), BURST_MS) + this.#tickMs;
-    this.#pacedUntilMs = nowMs + aheadMs;
-    return aheadMs > BURST_MS;
-  }
-
-  /** After a wake-up, goes back to sleep and leaves the timer alone, unless a tick is needed. */
-  #resumeSleep(): boolean {
-    const { clock, progress } = this.#deps;
-    if (!this.#isAsleep || this.#isOnlyDurable || this.#hasBacklog()) return false;
-    // Other records than those of the cache may be durable ones, which are read in ticks.
-    const isOfCache = cacheRecordsOf(this.#feeds) !== this.#pacedRecords;
-    if (this.durable !== undefined && (this.durable.isSending || !isOfCache)) return false;
-    if (this.#exceedsRate(clock.monotonicMs()) || this.#isWaiting()) return false;
-    return progress.sleepFlag.trySleep(this.#hasUnread);
-  }
+  /** Durable databases and remote clusters get no write from the thread that made it. */
+  readonly #hasWork = (): boolean =>
+    this.#fanOut.hasUnsentRecords ||
+    ((this.durable ?? this.remotes) !== undefined && this.#hasUnread());
 
   readonly #hasUnread = (): boolean => this.#feeds.some(({ position, head }) => position !== head);
 
@@ -535,12 +496,19 @@ export class Replicator {
   }
 
   /** Sends the published writes. A backlog continues after the event loop has handled I/O. */
-  #pump(): void {
+  #pump(isUrgent = true): void {
     if (this.#stopped || !this.#publishing) return;
     this.#deps.progress.batchAcks(() => {
       this.durable?.pump();
-      if (this.#fanOut.pump()) this.#pumpSoon();
+      if (this.#fanOut.pump(isUrgent)) this.#pumpSoon();
     });
+  }
+
+  /** After a wake-up, goes back to sleep and leaves the timer alone, unless a tick is needed. */
+  #resumeSleep(): boolean {
+    if (!this.#isAsleep || this.durable !== undefined) return false;
+    if (this.#hasBacklog() || this.#isWaiting()) return false;
+    return this.#deps.progress.sleepFlag.trySleep(this.#hasWork);
   }
 
   /** Queues a write that is in no feed. */
@@ -554,7 +522,7 @@ export class Replicator {
     if (!this.#isAsleep) return;
     this.#isAsleep = false;
     this.#deps.progress.sleepFlag.clear();
-    this.#schedule(FRAME_MS);
+    this.#schedule(MIN_TICK_MS);
   }
 
   /**
@@ -569,12 +537,12 @@ export class Replicator {
       this.#listenForWakeups();
       const isForAll = progress.takeFanOutRequest();
       const needsTick = progress.takeTickRequest();
-      if (isForAll) {
-        this.durable?.hurry();
-        this.#pump();
-      } else this.durable?.pump();
-      if (needsTick) this.#endSleep();
-      else if (isForAll ? !this.#resumeSleep() : !this.#isOnlyDurable) this.#endSleep();
+      const isForRelease = progress.takeReleaseRequest();
+      const hadUnsent = this.#fanOut.hasUnsentRecords;
+      if (isForAll) this.durable?.hurry();
+      if (isForAll || isForRelease) this.#pump(isForAll);
+      else this.durable?.pump();
+      if (needsTick || hadUnsent || !this.#resumeSleep()) this.#endSleep();
     });
   }
 
@@ -588,7 +556,7 @@ export class Replicator {
       this.remotes?.isSending === true ||
       [...this.#peers.values()].some(({ sender }) => sender.connected && !sender.idle);
     while (clock.monotonicMs() < endMs) {
-      this.#tick();
+      this.#tick(true);
       if (!busy()) return;
       await sleep(timers, MIN_TICK_MS);
     }
@@ -602,7 +570,7 @@ export class Replicator {
     const { clock, timers, view, progress, log } = this.#deps;
     const endMs = clock.monotonicMs() + timeoutMs;
     const applied = new Set<string>();
-    this.#tick();
+    this.#tick(true);
     for (const [id, { sender }] of this.#peers) sender.whenApplied(() => applied.add(id));
     const lacksWrites = (id: string): boolean =>
       (!applied.has(id) && this.#peers.get(id)?.sender.idle === false) ||
@@ -627,6 +595,7 @@ export class Replicator {
   stop(): void {
     this.#stopped = true;
     this.#unsubscribe();
+    this.#fanOut.stop();
     this.#timer?.cancel();
     this.#clusterClock.stop();
     this.handover.stop();

@@ -395,6 +395,9 @@ export class Supervisor {
     this.#threads.delete(thread.lane);
     const { main } = this.#deps;
     main.sharedState.releaseLane(thread.lane);
+    // The thread may have left half a commit in the file, which only a new start can remove.
+    if (main.log?.walState.activeFile.isLockedBy(thread.lane))
+      main.fail(new Error('an I/O thread has ended while it wrote to the data log'));
     // Frees the locks and memory that the dead thread's lane still holds in the store.
     main.guard(() => main.lane.recoverLane(thread.lane, main.clock.nowMs()));
     this.#notify();

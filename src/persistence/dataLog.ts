@@ -227,7 +227,8 @@ export class DataLog {
 
   #watchDisk(): void {
     const { folder, timers } = this.#deps;
-    const watchdog = new DiskWatchdog([this.walState.diskActivity, diskQueue.activity]);
+    const { diskActivity, syncActivity } = this.walState;
+    const watchdog = new DiskWatchdog([diskActivity, syncActivity, diskQueue.activity]);
     let wasHung = false;
     const check = (): void => {
       const isHung = watchdog.check();

@@ -28,12 +28,7 @@ import type { Clock } from '../base/clock.js';
 import { coalesceBurst } from '../base/coalesce.js';
 import { CLEAR_ALL, databaseOf, isInMask } from '../base/databases.js';
 import type { Timers } from '../base/timers.js';
-import {
-  ABANDONED,
-  LOW_SPACE,
-  readOnlyStatusFor,
-  type WalState,
-} from '../persistence/wal/walState.js';
+import { ABANDONED, type WalState } from '../persistence/wal/walState.js';
 import { u16At, u32At } from '../protocol/bytes.js';
 import { isWrite } from '../protocol/commands.js';
 import { isWellFramed, valueOffsetOf } from '../protocol/requestReader.js';
@@ -55,6 +50,8 @@ import { type Confirm, type Deliver, DIRECT, type Stage } from './stage.js';
 
 export interface DurabilityDeps {
   readonly walState: WalState;
+  /** Writes the published records, or else wakes the log thread for that. */
+  readonly commit: () => void;
   readonly store: Pick<Store, 'durableDatabases' | 'openAllFeeds' | 'openFeeds'>;
   readonly lane: Pick<StoreLane, 'index'>;
   readonly clock: Clock;
@@ -93,8 +90,8 @@ export class Durability implements Stage {
   /** Only for their `changeSequence`: those of all lanes, and those of this thread. */
   readonly #feeds: readonly FeedReader[];
   readonly #ownFeeds: readonly FeedReader[];
-  /** All writes of a burst share one wake-up of the log thread, and so one system call there. */
-  readonly #wakeSoon: () => void;
+  /** All writes of a burst share one commit, and so one system call. */
+  readonly #commitSoon: () => void;
   #ownChanges = 0;
   #syncSequence = 0;
   /** That of the latest execution under `always`, until it is known to be durable. */
@@ -110,8 +107,8 @@ export class Durability implements Stage {
     this.#held = new HoldQueue(deps.maxHeldBytes, deps.deliver);
     this.#feeds = deps.store.openAllFeeds();
     this.#ownFeeds = deps.store.openFeeds(deps.lane.index);
-    this.#wakeSoon = coalesceBurst(deps, () => {
-      if (this.#unwrittenChanges() !== undefined) deps.walState.wake();
+    this.#commitSoon = coalesceBurst(deps, () => {
+      if (this.#unwrittenChanges() !== undefined) deps.commit();
     });
   }
 
@@ -121,7 +118,8 @@ export class Durability implements Stage {
 
   /** While the log cannot write, a CALL gets an error where `confirmDirect` could only close. */
   directAccess(): number {
-    const isDirect = this.#deps.walState.fsync !== 'always' && this.#failure() === undefined;
+    const { fsync, writeFailure } = this.#deps.walState;
+    const isDirect = fsync !== 'always' && writeFailure === undefined;
     return isDirect ? DIRECT.all : DIRECT.reads;
   }
 
@@ -137,7 +135,7 @@ export class Durability implements Stage {
     if (walState.fsync === 'always') this.#promisedSequence = this.#syncSequence;
     // The log writes while the responses still wait for replicas.
     const ownChanges = changeSequence(this.#ownFeeds);
-    if (ownChanges !== this.#ownChanges) this.#wakeSoon();
+    if (ownChanges !== this.#ownChanges) this.#commitSoon();
     this.#ownChanges = ownChanges;
   }
 
@@ -192,7 +190,7 @@ export class Durability implements Stage {
   }
 
   #beginWait({ syncSequence, changeSequence }: Wait): void {
-    if (changeSequence !== undefined) this.#wakeSoon();
+    if (changeSequence !== undefined) this.#commitSoon();
     if (syncSequence !== undefined && this.#wokenFor !== syncSequence) {
       this.#wokenFor = syncSequence;
       this.#deps.walState.requestSync();
@@ -216,17 +214,10 @@ export class Durability implements Stage {
     walState.onProgress(progress, () => this.#watch());
   }
 
-  /** The status for writes that the log does not have, if it cannot take them now. */
-  #failure(): number | undefined {
-    const { status } = this.#deps.walState;
-    // Accepted writes are still flushed when space is low.
-    return status === LOW_SPACE ? undefined : readOnlyStatusFor(status) || undefined;
-  }
-
   /** Undefined while the wait continues. */
   #resultOf({ syncSequence, changeSequence }: Wait): number | undefined {
     const { walState } = this.#deps;
-    const failure = this.#failure();
+    const failure = walState.writeFailure;
     if (syncSequence !== undefined && !walState.isDurable(syncSequence)) return failure;
     if (changeSequence === undefined || walState.status === ABANDONED) return STATUS.OK;
     return walState.isWritten(changeSequence) ? STATUS.OK : failure;

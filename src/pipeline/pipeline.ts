@@ -2,8 +2,8 @@
  * The request pipeline of one thread. Every protocol translates its requests to native frames and
  * submits them here, so authorization, routing, consistency levels and durability exist once.
  *
- *   authorize ─▶ services ─▶ coordinator ─▶ executor ─▶ replica acks ─▶ fsync ─▶ token ─▶ session
- *   └────────── request stages ─────────┘               └──── response stages ────┘
+ *   authorize ▶ services ▶ coordinator ▶ executor ▶ acks ▶ hand-over ▶ fsync ▶ token ▶ session
+ *   └──────── request stages ────────┘              └──────── response stages ─────┘
  *
  * Authorization always comes first and runs on the node that received the request: a forwarded
  * request reaches its owner with the permissions of a peer. The other stages are added with `use`,
@@ -104,6 +104,8 @@ export class Pipeline {
   #router: Stage | undefined;
   /** The stage that waits for the data log, if there is one. */
   #logStage: Stage | undefined;
+  /** The stage that gives writes to the kernel, if the node has a log or can have peers. */
+  #handOverStage: Stage | undefined;
 
   constructor(deps: PipelineDeps) {
     this.#memory = deps.budget && new SessionMemory(deps.budget, deps.timers, () => this.sessions);
@@ -160,6 +162,7 @@ export class Pipeline {
     if (stage.directAccess !== undefined) this.#accessHooks.push(stage.directAccess.bind(stage));
     if (stage.directAccessTo !== undefined) this.#router = stage;
     if (stage.whenLogged !== undefined) this.#logStage = stage;
+    if (stage.handOver !== undefined) this.#handOverStage = stage;
     if (stage.confirmDirect !== undefined) this.#confirmingStages.push(stage);
     if (stage.request !== undefined) this.#requestStages.push(stage);
     if (stage.response !== undefined) path.splice(-1, 0, stage.response.bind(stage));
@@ -286,6 +289,15 @@ export class Pipeline {
   /** Wakes the log and the replicator. */
   onDirectWrites(): void {
     this.#executor.afterDirectUse();
+  }
+
+  /** Must precede the replies to direct writes. If false, they wait for `whenHandedOver`. */
+  handOver(): boolean {
+    return this.#handOverStage?.handOver?.() ?? true;
+  }
+
+  whenHandedOver(done: Confirm): void {
+    this.#handOverStage?.whenHandedOver?.(done);
   }
 
   /** Whether the replies to direct writes in a database must wait for `confirmDirect`. */

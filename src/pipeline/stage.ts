@@ -48,6 +48,9 @@ export interface Stage {
    * replies wait for `done`, which may be called at once. A failure closes the connection.
    */
   confirmDirect?(session: Session, database: number, done: Confirm): void;
+  /** See `HandOver`, like the next one. At most one stage has them. */
+  handOver?(): boolean;
+  whenHandedOver?(done: Confirm): void;
   /** See `Pipeline.whenLogged`. At most one stage has it. */
   whenLogged?(done: Confirm): void;
   /** Hands the responses on, now or later; see `Deliver`. */

@@ -14,6 +14,7 @@ import { sleep, type Timer, type Timers } from '../base/timers.js';
 import { MessageBarrier } from '../cluster/coordinator/messageBarrier.js';
 import { ReplicaChecks } from '../cluster/coordinator/replicaChecks.js';
 import { RequestSampler } from '../cluster/rebalance/requestSampler.js';
+import type { DirectOptions } from '../cluster/replication/directStream.js';
 import type { ReplicationProgress } from '../cluster/replication/replicationProgress.js';
 import type { SharedClusterState } from '../cluster/sharedClusterState.js';
 import type { ConnectStrong } from '../cluster/strong/keyspace.js';
@@ -23,8 +24,11 @@ import type { LinkKeyring } from '../cluster/transport/linkKeyring.js';
 import { PeerAuthenticator } from '../cluster/transport/peerCredentials.js';
 import type { LinkFactory } from '../cluster/transport/peerLink.js';
 import { systemAsyncDevice } from '../persistence/disk/asyncDevice.js';
+import { systemFile } from '../persistence/disk/device.js';
+import { watchedFile } from '../persistence/disk/diskWatchdog.js';
 import { DataKeys } from '../persistence/disk/encryption.js';
 import { RecordReader } from '../persistence/tier/recordReader.js';
+import { Appender } from '../persistence/wal/appender.js';
 import type { LogLink, TierLink } from '../pipeline/executor.js';
 import { type Limits, updateLimits } from '../pipeline/limits.js';
 import type { Pipeline } from '../pipeline/pipeline.js';
@@ -121,6 +125,7 @@ export class ServerThread implements ExchangeHost {
   readonly store: Store;
   readonly sharedState: SharedState;
   readonly lane: StoreLane;
+  readonly log: LogLink | undefined;
   readonly counters: ThreadCounters;
   readonly clock: Clock;
   readonly timers: Timers;
@@ -151,6 +156,7 @@ export class ServerThread implements ExchangeHost {
     this.#deps = deps;
     this.store = deps.store;
     this.sharedState = sharedState;
+    this.log = deps.log;
     this.lane = lane;
     this.limits = limits;
     this.clock = clock;
@@ -346,6 +352,7 @@ export class ServerThread implements ExchangeHost {
         progress: clusterState.progress,
         positions: clusterState.positions,
         forwarder,
+        direct: this.#directOptions(clusterState),
         sampler: new RequestSampler(
           clusterState.load,
           lane.index,
@@ -358,6 +365,7 @@ export class ServerThread implements ExchangeHost {
       ...shared,
       isNodeBusy: () => this.sharedState.hasBusyThread(this.clock.nowMs()),
       tier: this.#createTierLink(),
+      appender: this.#createAppender(),
       view,
       cluster,
       nextDot,
@@ -380,6 +388,33 @@ export class ServerThread implements ExchangeHost {
       },
       waitQueues: this.waits.queues,
       onFailure: (error) => this.fail(error),
+    });
+  }
+
+  /** A main thread that has I/O threads writes little, and has the fan-out's links for that. */
+  #directOptions({ credentials }: SharedClusterState): DirectOptions | undefined {
+    const { timers, random, makeLink, sharedState, refusesClients } = this.#deps;
+    if (refusesClients) return undefined;
+    return {
+      links: { timers, random, makeLink, credentials },
+      topologyVersion: () => this.counters[COUNTER.topologyVersion] as number,
+      hasOtherWriters: sharedState.lanes > 2,
+    };
+  }
+
+  /** A main thread that has I/O threads never calls the disk, so that gossip always goes on. */
+  #createAppender(): Appender | undefined {
+    const { log, store, lane, clock, clusterState, refusesClients } = this.#deps;
+    if (log === undefined || refusesClients) return undefined;
+    const { walState } = log;
+    return new Appender({
+      walState,
+      store,
+      clock,
+      lane: lane.index,
+      keys: new DataKeys(log.secrets),
+      positions: clusterState?.positions,
+      fileOf: (descriptor) => watchedFile(systemFile(descriptor), walState.diskActivity),
     });
   }
 

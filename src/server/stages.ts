@@ -9,11 +9,16 @@ import { WriteAcks } from '../cluster/coordinator/writeAcks.js';
 import { ReplicaService, type ReplicaServiceDeps } from '../cluster/durable/replicaService.js';
 import { resyncService } from '../cluster/remote/resyncRequest.js';
 import { type WithholdDeps, withholdService } from '../cluster/remote/withholdRequest.js';
+import { AckCollector } from '../cluster/replication/ackCollector.js';
+import { DirectStream, type DirectStreamDeps } from '../cluster/replication/directStream.js';
 import type { ReplicationProgress } from '../cluster/replication/replicationProgress.js';
 import type { ConnectStrong } from '../cluster/strong/keyspace.js';
 import { StrongStage, type StrongStageDeps } from '../cluster/strong/stage.js';
+import type { Appender } from '../persistence/wal/appender.js';
 import { Durability, type DurabilityDeps } from '../pipeline/durability.js';
 import { FeedWaker } from '../pipeline/feedWaker.js';
+import { HandOver } from '../pipeline/handOver.js';
+import { LogSink } from '../pipeline/logSink.js';
 import { Pipeline, type PipelineDeps } from '../pipeline/pipeline.js';
 import { type Service, Services } from '../pipeline/services.js';
 import type { ConsistencyLevel } from '../protocol/consistencyLevel.js';
@@ -21,14 +26,16 @@ import { PeerWaiters } from '../services/blocking/peerWaiters.js';
 import type { WaitQueues } from '../services/blocking/waitQueues.js';
 import { ChangeRing } from '../services/watch/changeRing.js';
 import { WatchService } from '../services/watch/watchService.js';
-import { cacheRecordsOf, type FeedReader } from '../store/feedReader.js';
+import type { FeedReader } from '../store/feedReader.js';
+import type { Store } from '../store/store.js';
 import type { ClusterView } from '../topology/view.js';
 
 export interface StagesDeps extends PipelineDeps {
   readonly store: PipelineDeps['store'] &
     CoordinatorDeps['store'] &
     DurabilityDeps['store'] &
-    WithholdDeps['store'];
+    WithholdDeps['store'] &
+    Pick<Store, 'hasFeeds'>;
   readonly view: ClusterView;
   /** The level of the requests that name none. Without it, `one`. */
   readonly defaultLevel?: (() => ConsistencyLevel) | undefined;
@@ -43,11 +50,14 @@ export interface StagesDeps extends PipelineDeps {
   readonly waitQueues?: WaitQueues | undefined;
   /** The memory of the node's `ChangeRing`. Without it, watches get UNSUPPORTED. */
   readonly changeRing?: SharedArrayBuffer | undefined;
+  /** Without it, the log thread writes this thread's records. */
+  readonly appender?: Appender | undefined;
   readonly tableBytes?: number | undefined;
   /** Absent on a node that can never have peers. */
   readonly cluster?:
     | (Pick<CoordinatorDeps, 'progress' | 'forwarder' | 'sampler'> &
-        Pick<ReplicaServiceDeps, 'positions'>)
+        Pick<ReplicaServiceDeps, 'positions'> &
+        Pick<DirectStreamDeps, 'direct'>)
     | undefined;
 }
 
@@ -57,7 +67,7 @@ export interface StagesDeps extends PipelineDeps {
  * when no response waits for it.
  */
 const TIER_WAKE_BYTES = 64 * 1024;
-/** So many writes do not wait for the replicator's next tick, before which the feed could fill. */
+/** After so many writes the replicator frees the feed, which could fill before its next tick. */
 const BURST_BYTES = 2 * 1024 * 1024;
 
 const levelOne = (): ConsistencyLevel => 'one';
@@ -89,19 +99,40 @@ function addServices(pipeline: Pipeline, deps: StagesDeps): void {
 }
 
 function addReplicatorWakers(pipeline: Pipeline, deps: StagesDeps, progress: ReplicationProgress) {
-  const { lane, store, view } = deps;
-  let feeds: readonly FeedReader[] | undefined;
-  let cacheRecords = 0;
-  // The replicator only skips a peer's write to the cache, which can wait for its next pump.
+  const { lane, view } = deps;
+  // The main thread sends the writes of durable databases.
   const onWrites = (): void => {
-    feeds ??= store.openFeeds(lane.index);
-    const before = cacheRecords;
-    cacheRecords = cacheRecordsOf(feeds);
-    if (cacheRecords !== before || view.durable !== 0) progress.wakeIfAsleep();
-    if (cacheRecords !== before && progress.cacheSleepFlag.take()) progress.wakeReplicator();
+    if (view.durable !== 0) progress.wakeIfAsleep();
   };
   pipeline.use(() => new FeedWaker(lane, onWrites));
-  pipeline.use(() => new FeedWaker(lane, () => progress.wakeReplicator(), BURST_BYTES));
+  pipeline.use(() => new FeedWaker(lane, () => progress.requestRelease(), BURST_BYTES));
+}
+
+function createDirectStream(deps: StagesDeps, cluster: NonNullable<StagesDeps['cluster']>) {
+  const { store, lane } = deps;
+  const feeds = store.openFeeds(lane.index, 'peers');
+  return new DirectStream({
+    ...deps,
+    ...cluster,
+    feeds,
+    firstFeedIndex: lane.index * feeds.length,
+  });
+}
+
+/** Adds the stages that keep an answer from leaving before its write has. */
+function addHandOver(pipeline: Pipeline, deps: StagesDeps): void {
+  const { store, lane, log, cluster, maxPipelinedBytes: maxHeldBytes } = deps;
+  if (!store.hasFeeds) return;
+  const logSink = log && new LogSink(log.walState, deps.appender);
+  // The peers come first, so that they work while this thread writes the log.
+  const sinks = [cluster && createDirectStream(deps, cluster), logSink].filter((sink) => !!sink);
+  const feeds = store.openFeeds(lane.index);
+  if (sinks.length > 0)
+    pipeline.use((deliver) => new HandOver({ sinks, feeds, maxHeldBytes, deliver }));
+  if (log === undefined) return;
+  const { walState } = log;
+  const commit = (): void => logSink?.commit();
+  pipeline.use((deliver) => new Durability({ ...deps, walState, commit, maxHeldBytes, deliver }));
 }
 
 export function buildPipeline(deps: StagesDeps): Pipeline {
@@ -138,11 +169,8 @@ export function buildPipeline(deps: StagesDeps): Pipeline {
           deliver,
         }),
     );
-  if (log) {
-    pipeline.use(
-      (deliver) => new Durability({ ...deps, walState: log.walState, maxHeldBytes, deliver }),
-    );
-  }
+  addHandOver(pipeline, deps);
+  if (cluster) pipeline.use((deliver) => new AckCollector(timers, deliver));
   if (cluster !== undefined && acks !== undefined) addRouting(pipeline, deps, cluster, acks);
   return pipeline;
 }

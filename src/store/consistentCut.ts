@@ -26,6 +26,19 @@ export function changeSequence(feeds: readonly FeedReader[]): number {
 }
 
 /**
+ * Changes whenever a transaction of another database begins to store its writes, and is undefined
+ * until it ends. Heads that are read between two equal results divide no such transaction.
+ */
+export function commitSequence(feeds: readonly FeedReader[]): number | undefined {
+  let sum = 0;
+  for (const { commitWord } of feeds) {
+    if (commitWord % 2 === 1) return undefined;
+    sum = (sum + commitWord) | 0;
+  }
+  return sum;
+}
+
+/**
  * Like `markCut`, but returns the `changeSequence` of the cut, if there is one. The last call of
  * `read` has then seen the state at the cut.
  */

@@ -34,6 +34,7 @@ export type RecordKind = 'put' | 'remove' | 'clear' | 'purge' | 'edit' | 'part';
 export const RECORD_HEADER_BYTES = 32;
 
 const PADDING = 0;
+const RENEWAL = 10;
 const KINDS: readonly (RecordKind | undefined)[] = [
   undefined,
   'put',
@@ -45,7 +46,6 @@ const KINDS: readonly (RecordKind | undefined)[] = [
   'edit',
   'part',
   undefined,
-  // Only the data log tells a renewal from an edit.
   'edit',
 ];
 const ORIGIN_CHECKPOINT = 1;
@@ -78,6 +78,8 @@ export class FeedReader {
   fromPeer = false;
   /** Whether it is a `put` that changes nothing, but repeats a large collection for the tier. */
   isCheckpoint = false;
+  /** Whether an `edit` only renews a value, which it can do in any order. */
+  isRenewal = false;
   keyAt = 0;
   keyLength = 0;
   valueAt = 0;
@@ -96,6 +98,7 @@ export class FeedReader {
   readonly #tailWord: number;
   readonly #preparedWord: number;
   readonly #cutWord: number;
+  readonly #commitWord: number;
   readonly #cacheRecordsWord: number;
   readonly #ticketWord: number;
   #at = 0;
@@ -122,6 +125,7 @@ export class FeedReader {
       this.#headWord + (core.constant(name) - core.constant('L_FEED_HEAD')) / 4;
     this.#preparedWord = wordOf('L_FEED_PREPARED');
     this.#cutWord = wordOf('L_CUT_WORD');
+    this.#commitWord = wordOf('L_COMMIT_WORD');
     this.#cacheRecordsWord = wordOf('L_CACHE_RECORDS');
     this.#ticketWord = core.constant('H_TICKET') / 8;
     this.#position = Atomics.load(this.#words, this.#tailWord);
@@ -159,6 +163,7 @@ export class FeedReader {
     const kind = KINDS[kindWord & 0xff];
     if (kind === undefined) throw new Error(`unknown feed record kind ${kindWord & 0xff}`);
     this.kind = kind;
+    this.isRenewal = (kindWord & 0xff) === RENEWAL;
     this.encoding = (kindWord >>> 8) & 0xff;
     this.keyLength = kindWord >>> 16;
     const origin = (words[word + 7] ?? 0) & 0xffff;
@@ -179,6 +184,21 @@ export class FeedReader {
   /** Moves to a record boundary up to the last reading of `head`, for another way of reading. */
   skipTo(position: number): void {
     this.#position = position >>> 0;
+  }
+
+  /** Moves to the tail, which other readers of this consumer may have moved. */
+  skipToTail(): void {
+    this.#position = Atomics.load(this.#words, this.#tailWord);
+    this.#lastHead = this.#position;
+  }
+
+  /** Like `skipToTail`, if the tail has passed this reader. Only the lane's thread may call it. */
+  skipReleased(): boolean {
+    const tail = Atomics.load(this.#words, this.#tailWord);
+    // Measured from the tail, a position from before a wrap-around also lies beyond the head.
+    const isPassed = (this.#position - tail) >>> 0 > (this.head - tail) >>> 0;
+    if (isPassed) this.#position = tail;
+    return isPassed;
   }
 
   /** Discards all published records. */
@@ -208,6 +228,10 @@ export class FeedReader {
     return Atomics.load(this.#words, this.#cutWord);
   }
 
+  get commitWord(): number {
+    return Atomics.load(this.#words, this.#commitWord);
+  }
+
   /** This node's own records that were ever begun outside the durable databases, modulo 2^32. */
   get cacheRecords(): number {
     return Atomics.load(this.#words, this.#cacheRecordsWord);
@@ -216,6 +240,11 @@ export class FeedReader {
   /** Like `mark`, without regard to unpublished records. */
   markHead(): void {
     this.#marked = this.head;
+  }
+
+  /** Bytes published but not read, padding included. */
+  get unreadBytes(): number {
+    return (this.head - this.#position) >>> 0;
   }
 
   /** Bytes published but not released, excluding a padding record at the tail. */

@@ -135,6 +135,10 @@ export class Store {
     return this.arenas.map((arena) => arena.openFeed(index, consumer));
   }
 
+  get hasFeeds(): boolean {
+    return this.arenas.every(({ geometry }) => geometry.feedBytes > 0);
+  }
+
   /** The `openFeeds` of every lane, ordered by lane and then by arena. */
   openAllFeeds(consumer: FeedConsumer = 'log'): FeedReader[] {
     return Array.from({ length: this.lanes }, (_, lane) => this.openFeeds(lane, consumer)).flat();

@@ -6,7 +6,7 @@
  *
  * On the wire a fence is a FENCE request with the epoch as version, the node id as key, and the id
  * of its frame. It gets a response like each write in the frame; under multi-master, only if the
- * receiver knows a newer topology.
+ * receiver knows a newer topology. Its encoding byte is 1 if the responses need not hurry.
  */
 import { pooledCopy } from '../../base/byteRanges.js';
 import { u16At, u32At } from '../../protocol/bytes.js';
@@ -19,6 +19,7 @@ import {
   FLAG_VERSION,
   ID_AT,
   OP_FENCE,
+  REQUEST_ENCODING_AT,
   REQUEST_FLAGS_AT,
   REQUEST_HEADER_BYTES,
   REQUEST_OPCODE_AT,
@@ -36,6 +37,8 @@ export interface EpochFence {
   readonly end: number;
 }
 
+const UNHURRIED = 1;
+
 /** Every frame has a fence, and a buffer for each would cost as much as dozens of its writes. */
 const writer = new FrameWriter();
 
@@ -50,6 +53,17 @@ export function encodeFence(id: number, from: string, epoch: number): Uint8Array
 export function fenceOf(view: ClusterView, id: number, topologyVersion: number): Uint8Array {
   const { epoch = 0 } = view.topology ?? {};
   return encodeFence(id, view.self, view.hasPrimaries ? epoch : topologyVersion);
+}
+
+/** Like `fenceOf`, for frames whose responses no client waits for. The caller sets the id. */
+export function unhurriedFenceOf(view: ClusterView, topologyVersion: number): Uint8Array {
+  const fence = Uint8Array.from(fenceOf(view, 0, topologyVersion));
+  fence[REQUEST_ENCODING_AT] = UNHURRIED;
+  return fence;
+}
+
+export function isUnhurried(frame: Uint8Array): boolean {
+  return frame[REQUEST_OPCODE_AT] === OP_FENCE && frame[REQUEST_ENCODING_AT] === UNHURRIED;
 }
 
 /** Decodes the fence at the start of `frame`; undefined if it is absent or malformed. */

@@ -1,6 +1,7 @@
 /**
  * Fans local writes out to the replicas that own their keys. Reads every feed, hands each record to
- * the senders of its owners, and records each peer's acknowledged position per feed.
+ * the senders of its owners, and records each peer's acknowledged position per feed. While all
+ * peers keep up, the threads send their own writes, and it only skips those (`sentRecords.ts`).
  *
  * Replication must never block writers: records are copied into the senders' frames and the feed is
  * released at once, however slow the peers are. A full sender drops its oldest frames. Writes
@@ -14,12 +15,14 @@
  */
 
 import { databaseOf, isInMask } from '../../base/databases.js';
-import { routingSlotOf, SLOTS } from '../../base/slot.js';
 import type { FeedReader } from '../../store/feedReader.js';
 import type { BatchSink, FeedSorter } from '../../store/feedSorter.js';
+import { hasReached } from './feedShares.js';
 import type { NodeContext } from './nodeContext.js';
+import { OwnerRoutes } from './ownerRoutes.js';
 import { TOMBSTONE_GRACE_MS } from './replicatedWrite.js';
 import type { Sender } from './sender.js';
+import { SentRecords } from './sentRecords.js';
 import { TicketOrder } from './ticketOrder.js';
 
 export interface FanOutDeps extends Pick<NodeContext, 'clock' | 'view' | 'progress'> {
@@ -54,15 +57,11 @@ class Route implements BatchSink {
 }
 
 export class FanOut {
-  /** The connected peers for which the last pump had writes. */
-  busyPeers = 0;
   /** Replicates the durable databases within this cluster, once there are any. */
   durable: { readonly databases: number; deliveredRound(id: string): number } | undefined;
   readonly #deps: FanOutDeps;
-  /** The route of each slot, computed lazily. */
-  readonly #routes = new Array<Route | undefined>(SLOTS);
-  /** Routes interned by owner ids. There are few distinct ones, so they stay in the CPU cache. */
-  readonly #internedRoutes = new Map<string, Route>();
+  readonly #routes: OwnerRoutes<Route>;
+  readonly #sent: SentRecords;
   /** The current round, and the position that each feed must reach to end it. */
   #round: { readonly number: number; readonly heads: readonly number[] } | undefined;
   #completedRound = 0;
@@ -79,7 +78,15 @@ export class FanOut {
 
   constructor(deps: FanOutDeps) {
     this.#deps = deps;
-    const { feeds, sorters } = deps;
+    const { feeds, sorters, view, peers } = deps;
+    this.#sent = new SentRecords({ ...deps, isDurable: (feed) => this.#isDurable(feed) });
+    this.#routes = new OwnerRoutes({
+      view,
+      create: (ids) => new Route(ids.flatMap((id) => peers.get(id)?.sender ?? [])),
+      onSlots: (route, first, end) => {
+        for (const sorter of sorters) sorter.setRoute(route, first, end);
+      },
+    });
     this.#orders = sorters.map((sorter, arena) => {
       const ofArena = feeds.filter((_, feedIndex) => feedIndex % sorters.length === arena);
       const sort = (feed: FeedReader, maxBytes: number): void => this.#sort(sorter, feed, maxBytes);
@@ -96,21 +103,40 @@ export class FanOut {
    * Starts replicating from the feeds' current heads. Earlier writes do not concern these peers.
    */
   start(): void {
-    for (const feed of this.#deps.feeds) feed.skip();
+    const { feeds, progress } = this.#deps;
+    for (const feed of feeds) feed.skip();
+    this.#publishTaken();
+    progress.shares.readsAll = this.#deps.remotes !== undefined;
+    progress.shares.isOpen = true;
     this.#cluster = this.#deps.view.topology?.cluster;
+  }
+
+  /** Must precede turning the feeds off. No thread waits for the fan-out afterwards. */
+  stop(): void {
+    const { progress } = this.#deps;
+    progress.shares.isOpen = false;
+    progress.changed.notify();
+  }
+
+  /** Whether records wait that their thread has not sent, or that no peer acknowledges. */
+  get hasUnsentRecords(): boolean {
+    return this.#sent.hasLeftRecords || this.#sent.isStalled;
   }
 
   /** Must be called when the topology or the set of senders changes. */
   invalidateRoutes(): void {
-    if (this.#deps.view.topology?.cluster !== this.#cluster) this.start();
-    this.#routes.fill(undefined);
-    this.#internedRoutes.clear();
+    const { view, progress } = this.#deps;
+    if (view.topology?.cluster !== this.#cluster && progress.shares.isOpen) this.start();
+    this.#routes.clear();
     for (const sorter of this.#deps.sorters) sorter.clearRoutes();
     this.#awaited.clear();
   }
 
-  /** Hands newly published records to the senders. Returns true if another pump is due. */
-  pump(): boolean {
+  /**
+   * Hands newly published records to the senders. Returns true if another pump is due. Unless it
+   * `isUrgent`, it waits for the confirmation of those that their threads have sent.
+   */
+  pump(isUrgent = true): boolean {
     const { feeds } = this.#deps;
     // A request that has begun to wait during an earlier pump's round needs the next one too.
     const hasEarlierRound = this.#round !== undefined;
@@ -118,23 +144,30 @@ export class FanOut {
       number: this.#deps.progress.beginRound(),
       heads: feeds.map(({ head }) => head),
     };
-    const more = this.#drain();
+    this.#sent.skipConfirmed();
+    const mustRead = isUrgent || this.#sent.needsReading;
+    const more = mustRead && this.#read();
+    this.#release();
     const { number, heads } = this.#round;
     if (this.#hasRead(heads)) {
       this.#completedRound = number;
       this.#round = undefined;
     }
     const nowMs = this.#deps.clock.monotonicMs();
-    this.busyPeers = 0;
     for (const [id, { row, sender }] of this.#deps.peers) {
       this.#awaitRound(id, row, sender);
       if (sender.idle) this.#advanceIdlePeer(row);
-      else if (sender.connected) this.busyPeers++;
       sender.flush();
       sender.tick(nowMs);
       this.#deps.progress.setCopying(row, sender.isCopying);
     }
-    return more || (hasEarlierRound && this.#round === undefined);
+    this.#publishTaken();
+    return more || (mustRead && hasEarlierRound && this.#round === undefined);
+  }
+
+  #publishTaken(): void {
+    const { feeds, progress } = this.#deps;
+    for (const [feedIndex, { position }] of feeds.entries()) progress.setTaken(feedIndex, position);
   }
 
   /** Pumps what has been published so far. Writers may never let the feeds become empty. */
@@ -144,7 +177,7 @@ export class FanOut {
   }
 
   #hasRead(heads: readonly number[]): boolean {
-    return this.#deps.feeds.every(({ position }, n) => ((position - (heads[n] ?? 0)) | 0) >= 0);
+    return this.#deps.feeds.every(({ position }, n) => hasReached(position, heads[n] ?? 0));
   }
 
   /** Records the last completed round as acknowledged once the peer has applied its queue. */
@@ -167,26 +200,28 @@ export class FanOut {
     });
   }
 
-  #drain(): boolean {
-    const { clock, feeds } = this.#deps;
-    this.#nowMs = clock.nowMs();
+  #read(): boolean {
+    this.#nowMs = this.#deps.clock.nowMs();
     this.#hasWithheld = false;
     let more = false;
     for (const order of this.#orders) if (order.read()) more = true;
     if (this.#hasWithheld) this.#markAllDropped();
-    for (const [feedIndex, feed] of feeds.entries()) {
+    return more;
+  }
+
+  #release(): void {
+    for (const [feedIndex, feed] of this.#deps.feeds.entries()) {
       if (feed.pendingBytes === 0) continue;
       this.#trackPosition(feedIndex, feed.position);
       // Release last: the lane may switch to another ring afterwards.
       feed.release();
     }
-    return more;
   }
 
   #sort(sorter: FeedSorter, feed: FeedReader, maxBytes: number): void {
     const { view, remotes } = this.#deps;
     // In these cases, `#dispatch` has to see every record.
-    if (remotes !== undefined || view.mayHaveDiverged || !this.#routesBySlot) return;
+    if (remotes !== undefined || view.mayHaveDiverged || !this.#routes.areBySlot) return;
     sorter.sort(feed, maxBytes, {
       skipped: this.durable?.databases ?? 0,
       unsharded: view.unsharded,
@@ -205,49 +240,18 @@ export class FanOut {
       for (const { sender } of this.#deps.peers.values()) sender.put(feed, nowMs);
       return;
     }
-    const durable = this.durable?.databases ?? 0;
-    if (durable === 0 || !isInMask(durable, databaseOf(feed.memory, feed.keyAt, feed.valueAt)))
-      this.#routeOf(feed).put(feed, nowMs);
+    if (!this.#isDurable(feed)) this.#routes.of(feed).put(feed, nowMs);
     this.#deps.remotes?.put(feed, nowMs);
+  }
+
+  #isDurable({ memory, keyAt, valueAt }: FeedReader): boolean {
+    const durable = this.durable?.databases ?? 0;
+    return durable !== 0 && isInMask(durable, databaseOf(memory, keyAt, valueAt));
   }
 
   /** A pending write may be waiting for a record that was withheld, so invalidate all positions. */
   #markAllDropped(): void {
     for (const { row } of this.#deps.peers.values()) this.#deps.progress.markDropped(row);
-  }
-
-  /** Whether all keys of a routing slot have the same owners until the topology changes. */
-  get #routesBySlot(): boolean {
-    const { view } = this.#deps;
-    return view.topology?.partitioner === 'hash' && view.previousPlacement === undefined;
-  }
-
-  #routeOf(feed: FeedReader): Route {
-    const { view } = this.#deps;
-    if (!this.#routesBySlot) return this.#routeTo(view.groupsOf(feed.key()));
-    // With a copy on every member, all slots have the same route.
-    const isUniform = view.placement?.copies === view.placement?.members.length;
-    const slot = isUniform
-      ? 0
-      : routingSlotOf(view.unsharded, feed.memory, feed.keyAt, feed.valueAt);
-    let route = this.#routes[slot];
-    if (route === undefined) {
-      route = this.#routeTo(view.groupsOfSlot(slot));
-      this.#routes[slot] = route;
-      for (const sorter of this.#deps.sorters)
-        sorter.setRoute(route, slot, isUniform ? SLOTS : slot + 1);
-    }
-    return route;
-  }
-
-  #routeTo(groups: readonly (readonly { readonly id: string }[])[]): Route {
-    const ids = [...new Set(groups.flatMap((group) => group.map(({ id }) => id)))].sort();
-    const name = ids.join();
-    const route =
-      this.#internedRoutes.get(name) ??
-      new Route(ids.flatMap((id) => this.#deps.peers.get(id)?.sender ?? []));
-    this.#internedRoutes.set(name, route);
-    return route;
   }
 
   /** Advances each peer's position once it has applied everything read so far. */

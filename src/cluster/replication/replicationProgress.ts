@@ -7,9 +7,9 @@
  *           40 future writes rejected i32 | 44 `ReplicaState` | 52 row sequence i32
  *           56 cluster time minus monotonic time i32, ms | 60 late writes i32
  *           64 time of the peers' highest version u64, ms | 72 resync requests i32
- *           76 completed resyncs i32 | 80 fan-out requested i32 | 84 cache sleep flag i32
+ *           76 completed resyncs i32 | 80 fan-out requested i32 | 84 release requested i32
  *           88 clock spread i32, ms | 92 missed writes of all rows i32 | 96 busy i32
- *           100 tick requested i32
+ *           100 tick requested i32 | 104 number of feeds i32
  *           124 changes of the peers' state flags i32 | 128 rows
  *   row     0 id length u32 | 4 generation i32 | 8 connected i32 | 12 repaired generation i32
  *           16 id, 64 bytes | 80 peer's run id u64 | 88 acked round u64
@@ -17,7 +17,7 @@
  *           112 copying i32 | 116 missed writes i32 | 120 their executors, a mask i32
  *           124 busy i32 | 128 position u32 per feed
  *
- * The `DurableState` and the `ForwardedWrites` follow the rows.
+ * The `DurableState`, the `ForwardedWrites` and the `FeedShares` follow the rows.
  *
  * There is one feed per lane and arena. A position means that the peer has applied every write up
  * to there for the keys it owns. The stream generation increases when writes for a peer are
@@ -38,6 +38,7 @@ import type { Clock } from '../../base/clock.js';
 import { Futex } from '../../base/futex.js';
 import { SleepFlag } from '../../base/sleepFlag.js';
 import { DURABLE_STATE_BYTES, DurableState } from './durableState.js';
+import { FeedShares, feedSharesBytes } from './feedShares.js';
 import { FORWARDED_WRITES_BYTES, ForwardedWrites, ROWS_MAX } from './forwardedWrites.js';
 import { hasReadOnlyFlag, hasRecoveringFlags, ReplicaState } from './replicaState.js';
 
@@ -58,11 +59,12 @@ const LATE_WRITES = 15;
 const RESYNC_REQUESTS = 18;
 const RESYNCED = 19;
 const FAN_OUT_REQUESTED = 20;
-const CACHE_SLEEP_FLAG = 21;
+const RELEASE_REQUESTED = 21;
 const CLOCK_SPREAD = 22;
 const ALL_MISSED_WRITES = 23;
 const SELF_BUSY = 24;
 const TICK_REQUESTED = 25;
+const FEEDS = 26;
 const PEER_STATE_CHANGES = 31;
 /** Disables the skew limit. */
 const UNLIMITED_SKEW_MS = 2 ** 31 - 1;
@@ -97,10 +99,9 @@ export class ReplicationProgress {
   readonly replicaState: ReplicaState;
   readonly durable: DurableState;
   readonly forwardedWrites: ForwardedWrites;
+  readonly shares: FeedShares;
   /** Set while the replicator does not poll the feeds. */
   readonly sleepFlag: SleepFlag;
-  /** Set while it polls them rarely, because only durable databases are written to. */
-  readonly cacheSleepFlag: SleepFlag;
   /** Notified when the progress changes. Read its value before checking progress. */
   readonly changed: Futex;
   readonly #words: Int32Array<SharedArrayBuffer>;
@@ -122,8 +123,9 @@ export class ReplicationProgress {
     this.changed = new Futex(this.#words, CHANGE_COUNT);
     this.#wake = new Futex(this.#words, WAKE_COUNT);
     this.sleepFlag = new SleepFlag(this.#words, SLEEP_FLAG);
-    this.cacheSleepFlag = new SleepFlag(this.#words, CACHE_SLEEP_FLAG);
-    const rowsEnd = buffer.byteLength - TRAILER_BYTES;
+    const sharesAt = buffer.byteLength - feedSharesBytes(this.#words[FEEDS] as number);
+    const rowsEnd = sharesAt - TRAILER_BYTES;
+    this.shares = new FeedShares(buffer, sharesAt);
     this.durable = new DurableState(buffer, rowsEnd);
     this.forwardedWrites = new ForwardedWrites(buffer, rowsEnd + DURABLE_STATE_BYTES);
     this.#rowWords = (rowsEnd - HEADER_BYTES) / 4 / ROWS_MAX;
@@ -136,9 +138,10 @@ export class ReplicationProgress {
     maxSkewMs = UNLIMITED_SKEW_MS,
   ): ReplicationProgress {
     const rowBytes = ROW_HEADER_BYTES + Math.ceil(feeds / 16) * 64;
-    const progress = new ReplicationProgress(
-      new SharedArrayBuffer(HEADER_BYTES + ROWS_MAX * rowBytes + TRAILER_BYTES),
-    );
+    const bytes = HEADER_BYTES + ROWS_MAX * rowBytes + TRAILER_BYTES + feedSharesBytes(feeds);
+    const buffer = new SharedArrayBuffer(bytes);
+    new Int32Array(buffer)[FEEDS] = feeds;
+    const progress = new ReplicationProgress(buffer);
     progress.#longs[RUN_ID_AT / 8] = BigInt(`0x${runId}`);
     progress.#words[MAX_SKEW] = Math.min(maxSkewMs, UNLIMITED_SKEW_MS);
     return progress;
@@ -343,7 +346,7 @@ export class ReplicationProgress {
 
   /**
    * Wakes the replicator because a request is waiting for acknowledgements. If that is only for
-   * durable writes, the writes of the cache go on collecting.
+   * durable writes, it leaves the writes of the cache to their threads.
    */
   wakeReplicator(isOnlyDurable = false): void {
     if (!isOnlyDurable) Atomics.store(this.#words, FAN_OUT_REQUESTED, 1);
@@ -353,6 +356,15 @@ export class ReplicationProgress {
   /** Whether any wake-up since the last call was for more than durable writes. */
   takeFanOutRequest(): boolean {
     return Atomics.exchange(this.#words, FAN_OUT_REQUESTED, 0) !== 0;
+  }
+
+  /** Asks the replicator to free the confirmed records, before a feed fills up. */
+  requestRelease(): void {
+    if (Atomics.exchange(this.#words, RELEASE_REQUESTED, 1) === 0) this.#wake.notify();
+  }
+
+  takeReleaseRequest(): boolean {
+    return Atomics.exchange(this.#words, RELEASE_REQUESTED, 0) !== 0;
   }
 
   /** Called after publishing work for the replicator's housekeeping. */
@@ -394,6 +406,13 @@ export class ReplicationProgress {
   #notifyAck(): void {
     this.#hasBatchedChanges = this.#isBatching;
     if (!this.#isBatching) this.changed.notify();
+  }
+
+  /** See `FeedShares.take`. Also wakes the threads that wait for it. */
+  setTaken(feedIndex: number, position: number): void {
+    if (this.shares.takenOf(feedIndex) === position) return;
+    this.shares.take(feedIndex, position);
+    this.#notifyAck();
   }
 
   /** Records that a peer has applied a feed up to `position`. */

@@ -48,7 +48,7 @@ function callbackFile(send: (bytes: Uint8Array) => void): FileSink {
 
 export class BackupWriter {
   readonly #file: LogFile;
-  #view = new DataView(new ArrayBuffer(0));
+  #view: DataView = new DataView(new ArrayBuffer(0));
 
   /**
    * `send` receives the output in order, as views that are valid only during the call. The backup

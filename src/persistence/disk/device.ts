@@ -6,6 +6,7 @@
 import {
   closeSync,
   constants,
+  fdatasync,
   fdatasyncSync,
   fstatSync,
   fsyncSync,
@@ -24,11 +25,14 @@ import {
 import { open, statfs } from 'node:fs/promises';
 import { constants as osConstants } from 'node:os';
 import { dirname } from 'node:path';
+import { promisify } from 'node:util';
 import { codeOf, messageOf } from '../../base/errors.js';
 import type { DataKeys } from './encryption.js';
 
 /** An open file. Offsets and lengths are in bytes. */
 export interface DeviceFile {
+  /** Only a file of the operating system has one. See `systemFile`. */
+  readonly descriptor?: number | undefined;
   size(): number;
   /** Reads up to `length` bytes at file `offset` into `bytes` at `at`. Returns 0 at EOF. */
   read(bytes: Uint8Array, at: number, length: number, offset: number): number;
@@ -36,6 +40,8 @@ export interface DeviceFile {
   write(bytes: Uint8Array, at: number, length: number, offset: number): number;
   /** Makes all earlier writes durable (fdatasync). */
   sync(): void;
+  /** Like `sync`, without blocking. The file must stay open until it has ended. */
+  readonly startSync?: (() => Promise<void>) | undefined;
   truncate(bytes: number): void;
   close(): void;
 }
@@ -67,8 +73,11 @@ export interface Device {
   isBehind?(): boolean;
 }
 
-function systemFile(descriptor: number): DeviceFile {
+/** Any thread of the process may use a descriptor. */
+export function systemFile(descriptor: number): DeviceFile {
   return {
+    descriptor,
+    startSync: () => promisify(fdatasync)(descriptor),
     size: () => fstatSync(descriptor).size,
     read: (bytes, at, length, offset) => readSync(descriptor, bytes, at, length, offset),
     write: (bytes, at, length, offset) => writeSync(descriptor, bytes, at, length, offset),

@@ -28,27 +28,49 @@ export class DiskActivity {
   }
 }
 
-/** A device that reports its calls, and those of its files, to `activity`. */
-export function watchedDevice(device: Device, activity: DiskActivity): Device {
-  const watch = <T>(call: () => T): T => {
+function watched<T>(activity: DiskActivity, call: () => T): T {
+  activity.advance();
+  try {
+    return call();
+  } finally {
     activity.advance();
-    try {
-      return call();
-    } finally {
-      activity.advance();
-    }
+  }
+}
+
+/** A file that reports its calls to `activity`. Syncs that overlap with them need `syncs`. */
+export function watchedFile(
+  file: DeviceFile,
+  activity: DiskActivity,
+  syncs?: DiskActivity,
+): DeviceFile {
+  const { descriptor, startSync } = file;
+  const watch = <T>(call: () => T): T => watched(activity, call);
+  return {
+    descriptor,
+    size: () => watch(() => file.size()),
+    read: (...args) => watch(() => file.read(...args)),
+    write: (bytes, at, length, offset) => watch(() => file.write(bytes, at, length, offset)),
+    sync: () => watch(() => file.sync()),
+    startSync:
+      startSync &&
+      syncs &&
+      (() => {
+        syncs.advance();
+        return startSync().finally(() => syncs.advance());
+      }),
+    truncate: (bytes) => watch(() => file.truncate(bytes)),
+    close: () => watch(() => file.close()),
   };
-  const open = (call: () => DeviceFile): DeviceFile => {
-    const file = watch(call);
-    return {
-      size: () => watch(() => file.size()),
-      read: (...args) => watch(() => file.read(...args)),
-      write: (...args) => watch(() => file.write(...args)),
-      sync: () => watch(() => file.sync()),
-      truncate: (bytes) => watch(() => file.truncate(bytes)),
-      close: () => watch(() => file.close()),
-    };
-  };
+}
+
+/** A device that reports its calls, and those of its files; see `watchedFile`. */
+export function watchedDevice(
+  device: Device,
+  activity: DiskActivity,
+  syncs?: DiskActivity,
+): Device {
+  const watch = <T>(call: () => T): T => watched(activity, call);
+  const open = (call: () => DeviceFile): DeviceFile => watchedFile(watch(call), activity, syncs);
   return {
     ...device,
     makeFolder: (folder) => watch(() => device.makeFolder(folder)),
@@ -72,10 +94,10 @@ export class DiskWatchdog {
 
   /** Returns whether the disk is hung. Call it every `DISK_CHECK_INTERVAL_MS`. */
   check(): boolean {
-    for (const watched of this.#watched) {
-      const call = watched.activity.currentCall;
-      watched.checks = call !== undefined && call === watched.call ? watched.checks + 1 : 0;
-      watched.call = call;
+    for (const entry of this.#watched) {
+      const call = entry.activity.currentCall;
+      entry.checks = call !== undefined && call === entry.call ? entry.checks + 1 : 0;
+      entry.call = call;
     }
     return this.#watched.some(({ checks }) => checks >= HUNG_CHECKS);
   }

@@ -18,7 +18,7 @@
 import { CLEAR_TARGETS, higherVersion, NO_CLEARS } from '../../base/databases.js';
 import { u64Of } from '../../protocol/bytes.js';
 import { isPart } from '../../protocol/parts.js';
-import { AGE_BUCKETS, AgeHistogram } from './ageHistogram.js';
+import { AGE_BUCKETS, AGE_FIGURES, AgeHistogram } from './ageHistogram.js';
 import { EARLIER_FOOTER_BYTES, upgradeFooter } from './earlierLayouts.js';
 import type { RecordCursor } from './record.js';
 
@@ -32,25 +32,91 @@ const RENEWALS_AT = POSITIONS_AT + 4;
 export const FOOTER_BYTES = RENEWALS_AT + 4;
 const U32_MAX = 2 ** 32 - 1;
 
+/** The figures of a footer in memory. A version takes two, to avoid a BigInt for each record. */
+const RECORDS = 0;
+const PUTS = 1;
+const REMOVES = 2;
+const EDITS = 3;
+const PARTS = 4;
+const TIES = 5;
+const POSITIONS = 6;
+const RENEWALS = 7;
+const CLEARS = 8;
+const BYTES = 9;
+const MIN_VERSION = 10;
+const MAX_VERSION = 12;
+const FIGURES = 14;
+
+export const FOOTER_STATE_BYTES = 8 * (FIGURES + AGE_FIGURES + CLEAR_TARGETS);
+
 export class Footer {
-  records = 0;
-  puts = 0;
-  removes = 0;
-  edits = 0;
-  parts = 0;
-  ties = 0;
-  positions = 0;
-  renewals = 0;
-  clears = 0;
+  /** All of its state, which threads may share. Zeros are an empty footer. */
+  readonly state: Uint8Array;
+  readonly ages: AgeHistogram;
+  readonly #figures: Float64Array;
+  readonly #clearVersions: BigUint64Array;
+
+  constructor(state: Uint8Array = new Uint8Array(FOOTER_STATE_BYTES)) {
+    const { buffer, byteOffset } = state;
+    const agesAt = byteOffset + 8 * FIGURES;
+    this.state = state;
+    this.#figures = new Float64Array(buffer, byteOffset, FIGURES);
+    this.ages = new AgeHistogram(new Float64Array(buffer, agesAt, AGE_FIGURES));
+    this.#clearVersions = new BigUint64Array(buffer, agesAt + 8 * AGE_FIGURES, CLEAR_TARGETS);
+  }
+
+  #get(figure: number): number {
+    return this.#figures[figure] as number;
+  }
+
+  #count(figure: number, amount = 1): void {
+    this.#figures[figure] = this.#get(figure) + amount;
+  }
+
+  get records(): number {
+    return this.#get(RECORDS);
+  }
+
+  get puts(): number {
+    return this.#get(PUTS);
+  }
+
+  get removes(): number {
+    return this.#get(REMOVES);
+  }
+
+  get edits(): number {
+    return this.#get(EDITS);
+  }
+
+  get parts(): number {
+    return this.#get(PARTS);
+  }
+
+  get ties(): number {
+    return this.#get(TIES);
+  }
+
+  get positions(): number {
+    return this.#get(POSITIONS);
+  }
+
+  get renewals(): number {
+    return this.#get(RENEWALS);
+  }
+
+  get clears(): number {
+    return this.#get(CLEARS);
+  }
+
   /** Total size of the writes, including headers. */
-  bytes = 0;
-  clearVersions = NO_CLEARS;
-  readonly ages = new AgeHistogram();
-  // Versions are kept as two 32-bit halves to avoid a BigInt allocation per record.
-  #minHigh = U32_MAX;
-  #minLow = U32_MAX;
-  #maxHigh = 0;
-  #maxLow = 0;
+  get bytes(): number {
+    return this.#get(BYTES);
+  }
+
+  get clearVersions(): readonly bigint[] {
+    return [...this.#clearVersions];
+  }
 
   get writes(): number {
     return this.puts + this.removes + this.edits;
@@ -63,52 +129,53 @@ export class Footer {
 
   /** The lowest version of a write, or 0 if there is none. */
   get minVersion(): bigint {
-    return this.writes === 0 ? 0n : u64Of(this.#minLow, this.#minHigh);
+    return this.#versionAt(MIN_VERSION);
   }
 
   /** The highest version of any record, or 0 if there is none. */
   get maxVersion(): bigint {
-    return u64Of(this.#maxLow, this.#maxHigh);
+    return this.#versionAt(MAX_VERSION);
   }
 
   /** Accounts for the cursor's current record. */
   add(cursor: RecordCursor): void {
     const { kind } = cursor;
-    if (kind === 'positions') this.positions++;
+    if (kind === 'positions') this.#count(POSITIONS);
     if (kind === 'footer' || kind === 'positions') return;
     const high = cursor.versionHigh();
     const low = cursor.versionLow();
-    this.records++;
-    this.#updateMax(high, low);
-    if (kind === 'renewal') this.renewals++;
+    this.#count(RECORDS);
+    if (this.#compare(MAX_VERSION, high, low) < 0) this.#setVersion(MAX_VERSION, high, low);
+    if (kind === 'renewal') this.#count(RENEWALS);
     if (kind === 'purge' || kind === 'renewal') return;
     if (kind === 'clear') {
-      this.clears++;
-      this.clearVersions = this.clearVersions.map((version, target) =>
-        target === cursor.encoding ? higherVersion(version, cursor.version()) : version,
-      );
+      const versions = this.#clearVersions;
+      this.#count(CLEARS);
+      versions[cursor.encoding] = higherVersion(versions[cursor.encoding] ?? 0n, cursor.version());
       return;
     }
-    if (kind === 'put' || kind === 'strongPut') this.puts++;
-    else if (kind === 'edit' || kind === 'part') this.edits++;
-    else this.removes++;
-    if (isPart(cursor.encoding)) this.parts++;
-    if (cursor.isTie()) this.ties++;
-    this.#updateMin(high, low);
-    this.bytes += cursor.size;
+    if (this.#compare(MIN_VERSION, high, low) > 0 || this.writes === 0)
+      this.#setVersion(MIN_VERSION, high, low);
+    if (kind === 'put' || kind === 'strongPut') this.#count(PUTS);
+    else this.#count(kind === 'edit' || kind === 'part' ? EDITS : REMOVES);
+    if (isPart(cursor.encoding)) this.#count(PARTS);
+    if (cursor.isTie()) this.#count(TIES);
+    this.#count(BYTES, cursor.size);
     this.ages.add(versionTimeMs(high, low), cursor.size);
   }
 
-  #updateMax(high: number, low: number): void {
-    if (high < this.#maxHigh || (high === this.#maxHigh && low <= this.#maxLow)) return;
-    this.#maxHigh = high;
-    this.#maxLow = low;
+  /** Positive if the version at `figure` is the higher one. */
+  #compare(figure: number, high: number, low: number): number {
+    return this.#get(figure) - high || this.#get(figure + 1) - low;
   }
 
-  #updateMin(high: number, low: number): void {
-    if (high > this.#minHigh || (high === this.#minHigh && low >= this.#minLow)) return;
-    this.#minHigh = high;
-    this.#minLow = low;
+  #setVersion(figure: number, high: number, low: number): void {
+    this.#figures[figure] = high;
+    this.#figures[figure + 1] = low;
+  }
+
+  #versionAt(figure: number): bigint {
+    return u64Of(this.#get(figure + 1), this.#get(figure));
   }
 
   encode(): Uint8Array<ArrayBuffer> {
@@ -146,19 +213,11 @@ export class Footer {
     const word = (at: number): number => view.getUint32(at, true);
     const long = (at: number): number => Number(view.getBigUint64(at, true));
     const footer = new Footer();
-    footer.records = word(0);
-    footer.puts = word(4);
-    footer.removes = word(8);
-    footer.clears = word(12);
-    footer.edits = word(EDITS_AT);
-    footer.parts = word(PARTS_AT);
-    footer.ties = word(TIES_AT);
-    footer.positions = word(POSITIONS_AT);
-    footer.renewals = word(RENEWALS_AT);
-    footer.bytes = long(16);
-    if (footer.writes > 0) footer.#updateMin(word(28), word(24));
-    footer.#updateMax(word(36), word(32));
-    footer.clearVersions = NO_CLEARS.map((_, n) => view.getBigUint64(CLEARS_AT + n * 8, true));
+    const counts = [0, 4, 8, EDITS_AT, PARTS_AT, TIES_AT, POSITIONS_AT, RENEWALS_AT, 12].map(word);
+    footer.#figures.set([...counts, long(16)]);
+    if (footer.writes > 0) footer.#setVersion(MIN_VERSION, word(28), word(24));
+    footer.#setVersion(MAX_VERSION, word(36), word(32));
+    footer.#clearVersions.set(NO_CLEARS.map((_, n) => view.getBigUint64(CLEARS_AT + n * 8, true)));
     const buckets = Array.from({ length: AGE_BUCKETS }, (_, bucket) =>
       word(BUCKETS_AT + bucket * 4),
     );

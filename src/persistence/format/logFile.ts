@@ -17,16 +17,22 @@ import { type Device, type FileSink, isResourceExhausted, writeFully } from '../
 import { type DataKeys, type FileCipher, NO_KEYS, TAG_BYTES } from '../disk/encryption.js';
 import { logPath } from '../disk/fileNames.js';
 import { BLOCK_HEADER_BYTES, FLAG_CONTINUED, FLAG_LAST, finalizeBlock } from './block.js';
-import { encodeFileHeader, FILE_HEADER_BYTES, type FileHeader, seedOf } from './fileHeader.js';
+import {
+  decodeFileHeader,
+  encodeFileHeader,
+  FILE_HEADER_BYTES,
+  type FileHeader,
+  seedOf,
+} from './fileHeader.js';
 import { Footer } from './footer.js';
 import { encodeRecord, RecordCursor } from './record.js';
+import { BUFFER_BYTES, type SharedLogFile } from './sharedLogFile.js';
 
 /**
  * Target size of a block's records: small enough that one value can be read and verified quickly,
  * and large enough that headers cost about 0.2%.
  */
 export const BLOCK_BYTES = 16_384;
-const BUFFER_BYTES = 1 << 20;
 const EMPTY = new Uint8Array(0);
 /** Preallocation step: about a millisecond of work, once per thousands of syncs. */
 export const PREALLOC_BYTES = 256 * 1024;
@@ -38,12 +44,15 @@ export type NewFileHeader = Omit<FileHeader, 'keyId'>;
 export class LogFile {
   readonly number: number;
   /** Statistics of all records, including buffered ones. */
-  readonly footer = new Footer();
+  footer = new Footer();
   /** Called for each appended record with the file offset of its block. */
   onRecord: ((cursor: RecordCursor, blockOffset: number) => void) | undefined;
   /** Write buffer: closed blocks, followed by the open block. */
-  bytes = new Uint8Array(BUFFER_BYTES);
+  bytes: Uint8Array;
   readonly #file: FileSink;
+  readonly #header: Uint8Array;
+  /** Set if other threads append too. */
+  #shared: SharedLogFile | undefined;
   readonly #isBackup: boolean;
   readonly #seed: number;
   readonly #cipher: FileCipher | undefined;
@@ -68,8 +77,14 @@ export class LogFile {
   #preallocLimit: number;
   #zeroed = 0;
 
-  /** Starts a log file on an arbitrary sink, which receives the bytes sequentially. */
-  constructor(file: FileSink, header: NewFileHeader, keys: DataKeys, preallocLimit = 0) {
+  /** Starts a log file on any sink, which gets the bytes in order. For `shared`, see `attach`. */
+  constructor(
+    file: FileSink,
+    header: NewFileHeader,
+    keys: DataKeys,
+    preallocLimit = 0,
+    shared?: SharedLogFile,
+  ) {
     this.#isBackup = header.purpose === 'backup';
     const bytes = encodeFileHeader({ ...header, keyId: keys.activeKeyId });
     this.#file = file;
@@ -78,7 +93,59 @@ export class LogFile {
     this.#seed = seedOf(bytes);
     this.#cipher = keys.cipherOf(keys.activeKeyId, header.salt, '');
     this.#tagBytes = this.#cipher === undefined ? 0 : TAG_BYTES;
-    writeFully(file, bytes, 0);
+    this.#header = bytes;
+    this.#shared = shared;
+    this.bytes = this.#emptyBuffer();
+    if (shared === undefined) writeFully(file, bytes, 0);
+    else this.footer = shared.footer;
+  }
+
+  /** Continues a file that another thread has started and passed to `share`. */
+  static attach(file: FileSink, shared: SharedLogFile, keys: DataKeys): LogFile {
+    const header = decodeFileHeader(shared.header.slice());
+    if (typeof header === 'string') throw new Error(`the active log file: ${header}`);
+    return new LogFile(file, header, keys, 0, shared);
+  }
+
+  /** Lets other threads append too. Each does so between `resume` and `suspend`, under a lock. */
+  share(shared: SharedLogFile): void {
+    invariant(this.pendingBytes === 0, 'a file is shared with an empty buffer');
+    shared.header.set(this.#header);
+    shared.footer.state.set(this.footer.state);
+    this.#shared = shared;
+    this.footer = shared.footer;
+    this.bytes = shared.bytes;
+    this.suspend();
+  }
+
+  /** No other thread may append while a block or a batch is open. */
+  suspend(): void {
+    const { offsets } = this.#shared as SharedLogFile;
+    offsets[0] = this.number;
+    offsets[1] = this.#blocks;
+    offsets[2] = this.#written;
+    offsets[3] = this.#synced;
+    offsets[4] = this.#flushed;
+    offsets[5] = this.#open;
+  }
+
+  resume(): void {
+    const { offsets } = this.#shared as SharedLogFile;
+    this.#blocks = offsets[1] as number;
+    this.#written = offsets[2] as number;
+    this.#synced = offsets[3] as number;
+    this.#flushed = offsets[4] as number;
+    this.#open = offsets[5] as number;
+    if (this.#records === 0) this.#end = this.#open + BLOCK_HEADER_BYTES;
+  }
+
+  #emptyBuffer(): Uint8Array {
+    return this.#shared?.bytes ?? new Uint8Array(BUFFER_BYTES);
+  }
+
+  /** Undefined unless other threads can write to the file by it. */
+  get descriptor(): number | undefined {
+    return this.#file.descriptor;
   }
 
   /**
@@ -221,7 +288,7 @@ export class LogFile {
     this.#flushed = 0;
     this.#open = 0;
     this.#end = BLOCK_HEADER_BYTES;
-    if (this.bytes.length > BUFFER_BYTES) this.bytes = new Uint8Array(BUFFER_BYTES);
+    if (this.bytes.length > BUFFER_BYTES) this.bytes = this.#emptyBuffer();
     if (this.#written > this.#zeroed && this.#written < this.#preallocLimit) this.#preallocate();
   }
 
@@ -255,6 +322,25 @@ export class LogFile {
     this.#file.sync();
     this.#syncFailed = false;
     this.#synced = this.#written;
+  }
+
+  get canStartSync(): boolean {
+    return this.#file.startSync !== undefined;
+  }
+
+  /** Like `sync`, but the file can be appended to meanwhile. `markSynced` must follow. */
+  async startSync(): Promise<void> {
+    invariant(this.canStartSync, 'the file can be synced without blocking');
+    try {
+      await this.#file.startSync?.();
+    } catch (error) {
+      this.#syncFailed = true;
+      throw error;
+    }
+  }
+
+  markSynced(length: number): void {
+    this.#synced = length;
   }
 
   /** Appends the footer and syncs. May be retried after ENOSPC, unless `syncFailed` is set. */

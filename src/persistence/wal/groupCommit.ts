@@ -2,6 +2,7 @@
  * Group commit scheduling: the main loop of the write-ahead log thread. The thread blocks on disk
  * I/O during a commit, and sleeps between commits until it is woken or its poll interval ends.
  * Once all writes are synced and no more arrive, it stops polling, and the next write wakes it.
+ * The periodic sync runs in Node's thread pool, so that the commits which answers wait for go on.
  *
  * With `fsync=always`, clients wait for each commit, and a commit takes as long for one write as
  * for fifty. The clients released by one commit send their next writes at about the same time, and
@@ -15,6 +16,7 @@
  */
 import type { MessagePort } from 'node:worker_threads';
 import { pause } from '../../base/futex.js';
+import { systemTimers } from '../../base/timers.js';
 import { Store, type StoreHandle } from '../../store/store.js';
 import { decodeManifest, encodeManifest } from '../format/manifest.js';
 import { Locator } from '../tier/locator.js';
@@ -71,10 +73,11 @@ export interface WalThreadDeps extends Pick<WalWriterDeps, 'device' | 'clock' | 
   readonly onSyncAlways?: (isOn: boolean) => void;
 }
 
-/** Poll interval while writes are arriving but no request waits for them. */
+/** Bounds the delay of a write that no answer waits for, such as a peer's. */
+const POLL_MS = 100;
+/** The poll interval after a commit of `BUSY_BYTES`, at which no feed fills up. */
 const BUSY_POLL_MS = 10;
-/** Maximum poll interval, which bounds the delay of a write that does not wake the thread. */
-const IDLE_POLL_MS = 100;
+const BUSY_BYTES = 64 * 1024;
 /** Interval of the disk space check while the thread sleeps until the next write. */
 const ASLEEP_MS = 1_000;
 /** Retry interval while the disk is full. */
@@ -96,8 +99,8 @@ const BATCH_SIZE_DECAY = 0.95;
 const BATCH_POLL_MS = 0.2;
 
 /** Runs group commits until a `close` command arrives. */
-export function runGroupCommitLoop(options: WalThreadOptions, deps: WalThreadDeps): void {
-  new GroupCommitLoop(options, deps).run();
+export function runGroupCommitLoop(options: WalThreadOptions, deps: WalThreadDeps): Promise<void> {
+  return new GroupCommitLoop(options, deps).run();
 }
 
 class GroupCommitLoop {
@@ -105,14 +108,14 @@ class GroupCommitLoop {
   readonly #walState: WalState;
   readonly #writer: WalWriter;
   #syncAlways = false;
-  #sleepMs = BUSY_POLL_MS;
   #usualBatchBytes = 0;
   #syncMs = 0;
   /** Whether the last commit had more than one record. */
   #wasBatched = false;
   #commitStartMs = 0;
-  /** When the last commit that had records ended. */
+  /** When this thread last found that the log had grown, by any thread's commit. */
   #lastWriteMs = 0;
+  #loggedBytes = 0;
   #batchPollMs = BATCH_POLL_MS;
 
   constructor(options: WalThreadOptions, deps: WalThreadDeps) {
@@ -139,12 +142,12 @@ class GroupCommitLoop {
     );
   }
 
-  run(): void {
+  async run(): Promise<void> {
     const { notify, receive } = this.#deps;
     notify({ kind: 'ready' });
     for (;;) {
       const { work } = this.#walState;
-      const command = receive();
+      const command = this.#writer.syncing === undefined ? receive() : undefined;
       if (command?.kind === 'close') {
         notify({ kind: 'closed', clean: this.#writer.close() });
         return;
@@ -153,11 +156,20 @@ class GroupCommitLoop {
       else if (command) notify({ kind: 'done', result: this.#writer.install(command.edit) });
       this.#followPolicy();
       const sleepMs = this.#commit();
-      if (this.#wasBatched && this.#waitForInterval()) continue;
-      this.#walState.waitForWork(work, sleepMs);
+      const { syncing } = this.#writer;
+      if (syncing !== undefined) await this.#waitBeside(syncing, work, sleepMs);
+      else if (this.#wasBatched && this.#waitForInterval()) continue;
+      else this.#walState.waitForWork(work, sleepMs);
       this.#walState.sleepFlag.clear();
       if (this.#syncAlways) this.#waitForBatch(this.#commitDelayMs());
     }
+  }
+
+  /** A blocking wait would not notice the end of the sync. */
+  async #waitBeside(syncing: Promise<void>, work: number, sleepMs: number): Promise<void> {
+    await Promise.race([syncing, this.#walState.whenWork(work, sleepMs)]);
+    // The end of the sync arrives only in a turn of the event loop.
+    await new Promise<void>((resolve) => systemTimers.soon(resolve));
   }
 
   #followPolicy(): void {
@@ -182,18 +194,20 @@ class GroupCommitLoop {
     const { clock } = this.#deps;
     this.#commitStartMs = clock.monotonicMs();
     const before = this.#walState.counter('records');
-    const batchBytes = this.#writer.commit();
+    const batchBytes = this.#writer.commit(true);
+    const bytes = this.#walState.counter('bytes');
+    if (bytes !== this.#loggedBytes) this.#lastWriteMs = clock.monotonicMs();
+    this.#loggedBytes = bytes;
     this.#wasBatched = false;
     if (batchBytes > 0) {
       this.#usualBatchBytes = Math.max(batchBytes, this.#usualBatchBytes * BATCH_SIZE_DECAY);
-      this.#lastWriteMs = clock.monotonicMs();
-      this.#syncMs = this.#lastWriteMs - this.#commitStartMs;
+      this.#syncMs = clock.monotonicMs() - this.#commitStartMs;
     }
     if (this.#writer.failed || this.#writer.full) return DISK_FULL_RETRY_MS;
     if (this.#writer.hasUnpublishedWrites) return UNPUBLISHED_RETRY_MS;
     this.#wasBatched = this.#syncAlways && this.#walState.counter('records') - before > 1;
-    this.#sleepMs = batchBytes > 0 ? BUSY_POLL_MS : Math.min(IDLE_POLL_MS, this.#sleepMs * 2);
-    return this.#trySleep() ? ASLEEP_MS : this.#sleepMs;
+    if (this.#trySleep()) return ASLEEP_MS;
+    return batchBytes >= BUSY_BYTES ? BUSY_POLL_MS : POLL_MS;
   }
 
   /** A commit that began a whole sync period after the last write has left nothing to sync. */

@@ -181,6 +181,15 @@ export class PositionTable {
     }
   }
 
+  /** Whether a commit may need a record of positions, which only the log thread can make. */
+  needsRecord(hasDurableChanges: boolean): boolean {
+    if (hasDurableChanges && this.scheme.some((byte) => byte !== 0)) return true;
+    const changed = this.#changed;
+    let bits = 0;
+    for (let word = 0; word < changed.length; word++) bits |= changed[word] as number;
+    return bits !== 0;
+  }
+
   copyRow(partition: number, target: Uint8Array, at: number): void {
     const from = rowAt(partition);
     for (let n = 0; n < ROW_BYTES; n++) target[at + n] = this.#bytes[from + n] as number;

@@ -2,8 +2,8 @@
  * Shared-memory state between the write-ahead log thread and the threads that serve requests.
  *
  *    0 work | 4 started | 8 durable | 12 status | 16 progress | 20 sleep flag
- *   24 fsync policy | 28 sync request | 32 written cut | 36 located | 56 disk activity
- *   60 hung flag, i32 each | 64 counters, f64 each
+ *   24 fsync policy | 28 sync request | 32 written cut | 36 written | 52 sync activity
+ *   56 disk activity | 60 hung flag, i32 each | 64 counters, f64 each | the `ActiveFile`
  *
  * Each group commit drains all feeds, writes and syncs. `started` is the sequence number of the
  * latest commit to begin, and `durable` that of the latest one fully on disk. Any write that a
@@ -11,17 +11,19 @@
  * write's *sync sequence*: it is durable once `durable` reaches it. The numbers wrap around.
  *
  * `written cut` is the `changeSequence` (`store/consistentCut.ts`) of the last cut that the kernel
- * has. With a disk tier, `located` is the latest commit whose locations the store has.
+ * has. `written` is the latest commit that it has whole; with a disk tier, the store then has the
+ * locations of its values.
  *
  * `work` and `progress` are futexes. `work` wakes the log thread. `progress` changes whenever
- * `durable`, the written cut, `located`, `status` or the policy does: a waiter reads it, checks
- * those, and then waits for it to change.
+ * `durable`, the written cut, `written`, `status` or the policy does, and when the file is
+ * unlocked: a waiter reads it, checks those, and then waits for it to change.
  */
 import { Futex } from '../../base/futex.js';
 import { SleepFlag } from '../../base/sleepFlag.js';
 import { FSYNC_POLICIES, type FsyncPolicy } from '../../config/config.js';
 import { STATUS } from '../../protocol/status.js';
 import { DiskActivity } from '../disk/diskWatchdog.js';
+import { ACTIVE_FILE_BYTES, ActiveFile } from './activeFile.js';
 
 export const RUNNING = 0;
 /** The disk is full: accepted writes cannot be written until space is freed. */
@@ -62,7 +64,8 @@ const SYNC_REQUEST = 7;
 const DISK_ACTIVITY = 14;
 const HUNG_FLAG = 15;
 const WRITTEN_CUT = 8;
-const LOCATED = 9;
+const WRITTEN = 9;
+const SYNC_ACTIVITY = 13;
 const HEADER_BYTES = 64;
 
 /** Counters and gauges, in their order in shared memory. */
@@ -89,13 +92,17 @@ const COUNTER_INDEX = Object.fromEntries(
   WAL_COUNTERS.map((name, index) => [name, index]),
 ) as Readonly<Record<WalCounter, number>>;
 
+const ACTIVE_FILE_AT = HEADER_BYTES + WAL_COUNTERS.length * 8;
+
 /** Each thread constructs its own view over the shared buffer. */
 export class WalState {
   readonly buffer: SharedArrayBuffer;
   /** Set while the log thread does not poll the feeds. */
   readonly sleepFlag: SleepFlag;
-  /** The disk calls of the log thread. */
+  readonly activeFile: ActiveFile;
+  /** The disk calls of the thread that has locked the file, and the syncs beside them. */
   readonly diskActivity: DiskActivity;
+  readonly syncActivity: DiskActivity;
   readonly #words: Int32Array<SharedArrayBuffer>;
   readonly #counters: Float64Array<SharedArrayBuffer>;
   readonly #work: Futex;
@@ -109,11 +116,13 @@ export class WalState {
     this.#progress = new Futex(this.#words, PROGRESS);
     this.sleepFlag = new SleepFlag(this.#words, SLEEP_FLAG);
     this.diskActivity = new DiskActivity(this.#words.subarray(DISK_ACTIVITY));
+    this.syncActivity = new DiskActivity(this.#words.subarray(SYNC_ACTIVITY));
+    this.activeFile = new ActiveFile(buffer, ACTIVE_FILE_AT);
   }
 
   /** Allocates new state with status `RUNNING`. */
   static create(fsync: FsyncPolicy = 'everysec'): WalState {
-    const state = new WalState(new SharedArrayBuffer(HEADER_BYTES + WAL_COUNTERS.length * 8));
+    const state = new WalState(new SharedArrayBuffer(ACTIVE_FILE_AT + ACTIVE_FILE_BYTES));
     state.#words[FSYNC_POLICY] = FSYNC_POLICIES.indexOf(fsync);
     return state;
   }
@@ -141,6 +150,13 @@ export class WalState {
     this.#progress.notify();
   }
 
+  /** The status for writes that the log does not have, if it cannot take them now. */
+  get writeFailure(): number | undefined {
+    const { status } = this;
+    // Accepted writes are still flushed when space is low.
+    return status === LOW_SPACE ? undefined : readOnlyStatusFor(status) || undefined;
+  }
+
   /** Wakes all waiters. Called by the main thread, because the log thread may be blocked. */
   setHung(isHung: boolean): void {
     Atomics.store(this.#words, HUNG_FLAG, isHung ? 1 : 0);
@@ -161,12 +177,24 @@ export class WalState {
     return ((Atomics.load(this.#words, WRITTEN_CUT) - changeSequence) | 0) >= 0;
   }
 
-  markWritten(cut: number): void {
-    if (Atomics.exchange(this.#words, WRITTEN_CUT, cut) !== cut) this.#progress.notify();
+  /** The latest commit that outlives the process, although it may not be synced. */
+  get writtenSequence(): number {
+    return Atomics.load(this.#words, WRITTEN);
   }
 
-  markLocated(sequence: number): void {
-    Atomics.store(this.#words, LOCATED, sequence);
+  isCommitWritten(syncSequence: number): boolean {
+    return ((this.writtenSequence - syncSequence) | 0) >= 0;
+  }
+
+  /** Waiters learn of it at the next `unlock`. */
+  markWritten(cut: number, sequence = this.writtenSequence): void {
+    Atomics.store(this.#words, WRITTEN_CUT, cut);
+    Atomics.store(this.#words, WRITTEN, sequence);
+  }
+
+  /** Unlocks the active file, and wakes all waiters. */
+  unlock(): void {
+    this.activeFile.unlock();
     this.#progress.notify();
   }
 
@@ -178,7 +206,7 @@ export class WalState {
     const sequence = this.syncSequence();
     const check = (): void => {
       const { progress, status } = this;
-      if (((Atomics.load(this.#words, LOCATED) - sequence) | 0) >= 0) callback(true);
+      if (this.isCommitWritten(sequence)) callback(true);
       else if (status === RUNNING || status === LOW_SPACE) this.onProgress(progress, check);
       else callback(status !== FULL && status !== HUNG);
     };
@@ -238,11 +266,16 @@ export class WalState {
     this.#work.wait(work, timeoutMs);
   }
 
+  /** Like `waitForWork`, without blocking. */
+  whenWork(work: number, timeoutMs: number): Promise<void> {
+    return new Promise((resolve) => this.#work.waitAsync(work, resolve, timeoutMs));
+  }
+
   counter(name: WalCounter): number {
     return this.#counters[COUNTER_INDEX[name]] ?? 0;
   }
 
-  /** Not atomic: each counter has a single writer thread. */
+  /** Not atomic: a counter belongs to the main thread, or to the one that has locked the file. */
   set(name: WalCounter, value: number): void {
     this.#counters[COUNTER_INDEX[name]] = value;
   }

@@ -3,7 +3,8 @@
  * mark each feed, pack the records into blocks, write them, and sync if the fsync policy requires.
  * With `fsync=always`, writes accumulate in the feeds during a sync, so a slower disk gives larger
  * batches. Unlike in a classic WAL, a write is applied in memory first; it is the response that
- * waits for the log.
+ * waits for the log. Between this writer's commits, the serving threads make small ones themselves
+ * (`appender.ts`), within the limit that it leaves them when it unlocks the file.
  *
  * Failure handling:
  *
@@ -25,11 +26,11 @@
 
 import { messageOf } from '../../base/errors.js';
 import { pause } from '../../base/futex.js';
+import { ignore } from '../../base/ignore.js';
 import { invariant } from '../../base/invariant.js';
 import type { Runtime } from '../../base/runtime.js';
 import { formatSize } from '../../base/sizes.js';
 import type { DiskFullPolicy } from '../../config/config.js';
-import { takeCut } from '../../store/consistentCut.js';
 import type { FeedReader } from '../../store/feedReader.js';
 import { type Device, isResourceExhausted } from '../disk/device.js';
 import { SALT_BYTES } from '../format/fileHeader.js';
@@ -37,7 +38,9 @@ import { LogFile } from '../format/logFile.js';
 import { type Manifest, replaceManifest } from '../format/manifest.js';
 import type { Locator } from '../tier/locator.js';
 import { continuesAfter, markAbandoned } from './abandonedLog.js';
+import { SLOW_WRITE_MS } from './appender.js';
 import { reserveBytes } from './diskReserve.js';
+import { copySpan, FeedCommit } from './feedCommit.js';
 import { applyManifestEdit, type ManifestEdit } from './manifestEdit.js';
 import { PositionLog } from './positionLog.js';
 import type { PositionTable } from './positionTable.js';
@@ -111,12 +114,14 @@ export class WalWriter {
   /** A rotation has started but the next file is not active yet. */
   #rotating = false;
   #syncedMs: number;
-  /** The latest commit that is completely written, though not necessarily synced. */
-  #writtenSequence = 0;
+  /** The sync that runs beside the commits, if there is one. It never rejects. */
+  #syncing: Promise<void> | undefined;
+  /** Whether the file was full before that sync, or before the last one. */
+  #isSyncedForRotation = false;
   #status: WalStatus = RUNNING;
-  #allPublished = true;
-  /** The `changeSequence` of the last cut that the file has. */
-  #lastCut = 0;
+  readonly #marks: FeedCommit;
+  /** The free disk space above the reserve, at the last check. */
+  #spareBytes = 0;
   /** Total size of all files except the active one. */
   #finishedBytes: number;
   #finishedRecords = 0;
@@ -128,10 +133,12 @@ export class WalWriter {
     this.#deps = deps;
     this.#manifest = manifest;
     this.#positions = deps.positions && new PositionLog(deps.positions);
+    this.#marks = new FeedCommit(deps.feeds, deps.walState.activeFile);
     this.#finishedBytes = deps.existingBytes;
     try {
       if (deps.isOutOfSpace) throw outOfSpaceError('no space is left to open the log');
       this.#file = this.#nextFile();
+      this.#file.share(deps.walState.activeFile.file);
     } catch (error) {
       if (continuesAfter(error, deps.onDiskFull)) this.#abandon(messageOf(error));
       if (this.#status !== ABANDONED) throw error;
@@ -213,23 +220,61 @@ export class WalWriter {
 
   /** Whether the last commit may have missed a write that is visible but not yet published. */
   get hasUnpublishedWrites(): boolean {
-    return !this.#allPublished;
+    return !this.#marks.isComplete;
   }
 
-  /** Runs one group commit. Returns the number of record bytes drained. Never throws. */
-  commit(): number {
+  /** Must have ended before `forceRotate`, `install` or `close`. */
+  get syncing(): Promise<void> | undefined {
+    return this.#syncing;
+  }
+
+  /** Runs `work` while no serving thread writes to the file. */
+  #locked<T>(work: () => T): T {
+    const { walState, clock } = this.#deps;
+    const active = walState.activeFile;
+    active.lock();
+    const startMs = clock.monotonicMs();
+    active.set('limit', 0);
+    this.#file?.resume();
+    try {
+      return work();
+    } finally {
+      this.#file?.suspend();
+      this.#updateCounters();
+      if (clock.monotonicMs() - startMs <= SLOW_WRITE_MS) this.#admitAppenders();
+      walState.unlock();
+    }
+  }
+
+  #admitAppenders(): void {
+    const { walState, locator, fileBytes } = this.#deps;
+    if (this.#status !== RUNNING || this.#syncing || !this.#marks.isComplete) return;
+    const { descriptor, length, pendingBytes } = this.#file;
+    if (descriptor === undefined || pendingBytes > 0) return;
+    if (locator !== undefined || walState.fsync === 'always') return;
+    const limit = Math.min(fileBytes + this.#snapshotBytes, length + this.#spareBytes);
+    walState.activeFile.set('descriptor', descriptor);
+    walState.activeFile.set('durableDatabases', this.#manifest.durable ?? 0);
+    walState.activeFile.set('limit', limit);
+  }
+
+  /**
+   * Runs one group commit. Returns the number of record bytes drained. Never throws. With
+   * `maySyncLater`, a sync that no answer waits for goes on after the call; see `syncing`.
+   */
+  commit(maySyncLater = false): number {
     if (this.failed) return 0;
     if (this.#status === ABANDONED) return this.#discardFeeds();
-    try {
-      const drainedBytes = this.#commit();
-      this.#checkDiskSpace();
-      return drainedBytes;
-    } catch (error) {
-      this.#handleError(error);
-      return 0;
-    } finally {
-      this.#updateCounters();
-    }
+    return this.#locked(() => {
+      try {
+        const drainedBytes = this.#commit({ maySyncLater });
+        this.#checkDiskSpace();
+        return drainedBytes;
+      } catch (error) {
+        this.#handleError(error);
+        return 0;
+      }
+    });
   }
 
   #discardFeeds(): number {
@@ -239,7 +284,7 @@ export class WalWriter {
   }
 
   /** Drains all feeds, then rotates if the file has reached its size or `forceRotate` is set. */
-  #commit(forceRotate = false): number {
+  #commit({ forceRotate = false, maySyncLater = false } = {}): number {
     const { walState, feeds } = this.#deps;
     // Data left over from an earlier commit must be written first.
     this.#resumePending();
@@ -247,26 +292,26 @@ export class WalWriter {
     this.#recordSettings();
     const commit = walState.beginCommit();
     walState.add('commits', 1);
-    this.#allPublished = true;
-    for (const feed of feeds) if (!feed.mark()) this.#allPublished = false;
-    const cut = takeCut(feeds, this.#positions?.capture);
-    if (cut === undefined) this.#allPublished = false;
-    if (cut !== this.#lastCut) this.#file.beginBatch();
+    const marks = this.#marks;
+    marks.mark(this.#positions?.capture);
+    if (marks.needsBatch) this.#file.beginBatch();
     const fileBytes = this.#file.length - this.#snapshotBytes + this.publishedBytes();
-    const shouldRotate = forceRotate || fileBytes >= this.#deps.fileBytes;
+    const isFull = fileBytes >= this.#deps.fileBytes;
+    // Answers wait during a rotation, so most of the file is synced before, beside the commits.
+    const syncsLater = maySyncLater && walState.fsync !== 'always' && this.#file.canStartSync;
+    const isSynced = this.#syncing === undefined && (this.#isSyncedForRotation || !syncsLater);
+    const shouldRotate = forceRotate || (isFull && isSynced);
     // With an unpublished write outstanding, rotation is deferred to a later commit.
-    this.#overlap = shouldRotate && this.#allPublished ? RotationOverlap.capture(feeds) : undefined;
+    this.#overlap = shouldRotate && marks.isComplete ? RotationOverlap.capture(feeds) : undefined;
     let drainedBytes = 0;
     for (const feed of feeds) drainedBytes += this.#drain(feed);
-    if (cut !== undefined) this.#endBatch();
-    this.#lastCut = cut ?? this.#lastCut;
+    if (marks.changes !== undefined) this.#endBatch();
+    marks.keepCut();
     this.#flush();
     invariant(this.#file.pendingBytes === 0, 'a commit writes all that it has drained');
-    walState.markWritten(this.#lastCut);
-    if (this.#allPublished) this.#writtenSequence = commit;
-    if (this.#deps.locator !== undefined) walState.markLocated(this.#writtenSequence);
-    this.#syncIfDue();
+    walState.markWritten(walState.activeFile.get('changes'), marks.isComplete ? commit : undefined);
     if (this.#overlap !== undefined) this.#rotate();
+    else this.#syncIfDue(syncsLater, isFull);
     return drainedBytes;
   }
 
@@ -291,11 +336,8 @@ export class WalWriter {
   /** Copies a feed's records up to its mark into the file, releasing feed space as it goes. */
   #drain(feed: FeedReader): number {
     let drainedBytes = 0;
-    while (feed.nextSpan(this.#file.blockFreeBytes)) {
+    while (copySpan(feed, this.#file)) {
       const { spanAt, spanBytes, memory } = feed;
-      const at = this.#file.reserve(spanBytes);
-      this.#file.bytes.set(memory.subarray(spanAt, spanAt + spanBytes), at);
-      this.#file.appendReserved(spanBytes);
       drainedBytes += spanBytes;
       this.#overlap?.examine(memory, spanAt, spanBytes);
       feed.release();
@@ -308,46 +350,71 @@ export class WalWriter {
     return drainedBytes;
   }
 
-  #syncIfDue(): void {
+  #syncIfDue(syncsLater: boolean, isFull: boolean): void {
     const { walState, clock } = this.#deps;
+    if (this.#syncing !== undefined) return;
     const periodMs = SYNC_PERIODS_MS[walState.fsync];
-    const isRequested = walState.takeSyncRequest();
-    if (isRequested || clock.monotonicMs() - this.#syncedMs >= periodMs) this.#sync();
+    const isDue = walState.takeSyncRequest() || clock.monotonicMs() - this.#syncedMs >= periodMs;
+    this.#isSyncedForRotation = isFull;
+    if (!isDue && !(isFull && syncsLater)) return;
+    if (!syncsLater || this.#file.synced === this.#file.length) this.#sync();
+    else this.#syncing = this.#syncBesideCommits();
+  }
+
+  async #syncBesideCommits(): Promise<void> {
+    const { walState, clock } = this.#deps;
+    const { writtenSequence } = walState;
+    const { length } = this.#file;
+    this.#syncedMs = clock.monotonicMs();
+    const error = await this.#file.startSync().then(ignore, (thrown: unknown) => thrown);
+    this.#syncing = undefined;
+    if (this.#status === ABANDONED) this.#closeFiles();
+    if (this.#status === ABANDONED || this.failed) return;
+    this.#locked(() => {
+      if (error !== undefined) return this.#handleError(error);
+      this.#file.markSynced(length);
+      this.#countSync();
+      this.#markDurable(writtenSequence);
+    });
   }
 
   #sync(): void {
-    const { walState, clock } = this.#deps;
-    const startMs = clock.monotonicMs();
-    this.#syncedMs = startMs;
+    this.#syncedMs = this.#deps.clock.monotonicMs();
     if (this.#file.synced !== this.#file.length) {
       this.#file.sync();
-      const tookMs = clock.monotonicMs() - startMs;
-      walState.add('syncs', 1);
-      walState.add('syncMs', tookMs);
-      walState.set('syncMsMax', Math.max(walState.counter('syncMsMax'), tookMs));
+      this.#countSync();
     }
     this.#markDurable();
   }
 
+  #countSync(): void {
+    const { walState, clock } = this.#deps;
+    const tookMs = clock.monotonicMs() - this.#syncedMs;
+    walState.add('syncs', 1);
+    walState.add('syncMs', tookMs);
+    walState.set('syncMsMax', Math.max(walState.counter('syncMsMax'), tookMs));
+  }
+
   /** Updates the counters first, since a released client may read the statistics at once. */
-  #markDurable(): void {
+  #markDurable(sequence = this.#deps.walState.writtenSequence): void {
     invariant(!this.failed && !this.#file.syncFailed, 'nothing becomes durable after a failure');
     this.#updateCounters();
-    this.#deps.walState.markDurable(this.#writtenSequence);
+    this.#deps.walState.markDurable(sequence);
   }
 
   /** Finishes the active file and starts the next. Resumable after a full disk. */
   #rotate(): void {
-    invariant(this.#allPublished, 'the log rotates only when all writes are published');
+    invariant(this.#marks.isComplete, 'the log rotates only when all writes are published');
     this.#rotating = true;
     this.#file.finish();
     const previous = this.#file;
     invariant(previous.synced === previous.length, 'a log file is synced before the next begins');
     this.#file = this.#nextFile();
-    for (const record of this.#overlap?.records ?? []) this.#file.add(record);
-    this.#rotating = false;
     this.#finishedBytes += previous.length;
     this.#finishedRecords += previous.footer.records;
+    this.#file.share(this.#deps.walState.activeFile.file);
+    for (const record of this.#overlap?.records ?? []) this.#file.add(record);
+    this.#rotating = this.#isSyncedForRotation = false;
     this.#markDurable();
     previous.close();
   }
@@ -357,7 +424,7 @@ export class WalWriter {
     return this.#attempt(() => {
       const { number } = this.#file;
       for (let tries = 0; tries < MAX_COMMIT_ATTEMPTS; tries++) {
-        this.#commit(true);
+        this.#commit({ forceRotate: true });
         if (this.#file.number !== number) return true;
         pause(UNPUBLISHED_RETRY_MS);
       }
@@ -378,10 +445,10 @@ export class WalWriter {
       // The writes that superseded the dropped records must be durable first.
       for (let tries = 0; tries < MAX_COMMIT_ATTEMPTS; tries++) {
         this.#commit();
-        if (this.#allPublished) break;
+        if (this.#marks.isComplete) break;
         pause(UNPUBLISHED_RETRY_MS);
       }
-      if (!this.#allPublished) return false;
+      if (!this.#marks.isComplete) return false;
       this.#sync();
       const { device, folder } = this.#deps;
       const manifest = applyManifestEdit(this.#manifest, edit);
@@ -395,14 +462,15 @@ export class WalWriter {
   /** Runs `work`. Returns false if the disk is full or the log has ended. */
   #attempt(work: () => boolean): boolean {
     if (this.failed || this.#status === FULL || this.#status === ABANDONED) return false;
-    try {
-      return work();
-    } catch (error) {
-      this.#handleError(error);
-      return false;
-    } finally {
-      this.#updateCounters();
-    }
+    invariant(this.#syncing === undefined, 'the manifest changes between two syncs');
+    return this.#locked(() => {
+      try {
+        return work();
+      } catch (error) {
+        this.#handleError(error);
+        return false;
+      }
+    });
   }
 
   /** Returns false if the log could not be marked, in which case writes must be rejected. */
@@ -414,7 +482,14 @@ export class WalWriter {
       this.#setStatus(FAILED, { kind: 'failed', reason: messageOf(error) });
       return true;
     }
-    // An open file would keep its space after it is removed. Its contents no longer matter.
+    if (this.#syncing === undefined) this.#closeFiles();
+    if (!this.full) this.#deps.walState.add('diskFullEvents', 1);
+    this.#setStatus(ABANDONED, { kind: 'abandoned', reason });
+    return true;
+  }
+
+  /** An open file would keep its space after it is removed. Its contents no longer matter. */
+  #closeFiles(): void {
     for (const file of [this.#file, this.#next]) {
       try {
         file?.close();
@@ -422,9 +497,6 @@ export class WalWriter {
         // Network file systems report the lack of space again.
       }
     }
-    if (!this.full) this.#deps.walState.add('diskFullEvents', 1);
-    this.#setStatus(ABANDONED, { kind: 'abandoned', reason });
-    return true;
   }
 
   /**
@@ -463,6 +535,7 @@ export class WalWriter {
     const { device, folder, fileBytes } = this.#deps;
     const freeBytes = device.freeBytes(folder) - this.publishedBytes();
     const reserve = reserveBytes(this.#finishedBytes + this.#file.length, fileBytes);
+    this.#spareBytes = freeBytes - reserve;
     if (freeBytes >= reserve) {
       if (this.full) this.#setStatus(RUNNING, { kind: 'space' });
       return;
@@ -511,7 +584,10 @@ export class WalWriter {
    */
   close(): boolean {
     while (!this.failed && this.#status !== FULL && this.commit() > 0);
-    if (this.#status === ABANDONED) return false;
+    return this.#status !== ABANDONED && this.#locked(() => this.#finish());
+  }
+
+  #finish(): boolean {
     if (this.failed || this.#status === FULL || this.#file.isInBatch) {
       this.#file.close();
       return false;

@@ -4,7 +4,7 @@
  */
 import { isInMask, storedKey } from '../../base/databases.js';
 import { slotOfName } from '../../base/slot.js';
-import { DIRECT } from '../../pipeline/stage.js';
+import { type Confirm, DIRECT } from '../../pipeline/stage.js';
 import { STATUS } from '../../protocol/status.js';
 import type { CallLimits } from '../../security/callLimits.js';
 import { ClientPrincipal, userOf } from '../../security/clientPrincipal.js';
@@ -99,28 +99,38 @@ export class DirectAccess implements ServeOptions {
     this.suspend();
     if (!this.#hasWritten) return;
     this.#hasWritten = false;
-    this.#client.host.thread.pipeline.onDirectWrites();
+    const { host, session } = this.#client;
+    const { pipeline } = host.thread;
+    pipeline.onDirectWrites();
     for (let it = this.#unconfirmed.pop(); it !== undefined; it = this.#unconfirmed.pop())
-      this.#confirm(it.database, it.output);
+      pipeline.confirmDirect(session, it.database, this.#releaser(it.output));
   }
 
   /** Must precede the replies of commands that may have written. */
   onWritten(): void {
     const { database, host, replies } = this.#client;
     this.#hasWritten = true;
+    replies.beforeSend = this.#handOver;
     if (!host.thread.pipeline.needsConfirmation(database)) return;
     if (this.#unconfirmed.some((it) => it.database === database)) return;
     this.#unconfirmed.push({ database, output: replies.withhold() });
   }
 
+  /** The first connection of a batch that sends its replies hands over the writes of all. */
+  readonly #handOver = (): void => {
+    const { host, replies } = this.#client;
+    const { pipeline } = host.thread;
+    if (!pipeline.handOver()) pipeline.whenHandedOver(this.#releaser(replies.withhold()));
+  };
+
   /** Encoded replies cannot be turned into errors, so a close says that the outcome is unknown. */
-  #confirm(database: number, output: Withheld): void {
+  #releaser(output: Withheld): Confirm {
     const client = this.#client;
-    client.host.thread.pipeline.confirmDirect(client.session, database, (status) => {
+    return (status) => {
       if (status !== STATUS.OK) return client.destroy();
       client.replies.confirm(output);
       client.onProgress();
-    });
+    };
   }
 
   /** A request has been added that may run on this node. Later commands must not overtake it. */

@@ -106,6 +106,8 @@ export class ReplyQueue {
   forwardedBytes = 0;
   /** All bytes that the socket has been given. */
   sentBytes = 0;
+  /** Called once, before the next output leaves. It may `withhold` that. */
+  beforeSend: (() => void) | undefined;
   readonly recorder: CommandRecorder;
   readonly #socket: Socket;
   readonly #descriptor: number;
@@ -367,6 +369,9 @@ export class ReplyQueue {
     const heldBytes = this.#heldBytes;
     const source = more ?? writer?.bytes;
     if (source === undefined && held === undefined) return;
+    const { beforeSend } = this;
+    this.beforeSend = undefined;
+    beforeSend?.();
     this.#output = this.#held = undefined;
     this.#heldBytes = 0;
     this.#flushTimer?.cancel();

@@ -4,6 +4,7 @@ import { readdirSync } from 'node:fs';
 import { connect } from 'node:net';
 import { describe, expect, it } from 'vitest';
 import { OP_GET } from '../../../src/protocol/wire.js';
+import { upTo } from '../../support/stores.js';
 import { useTempDir } from '../../support/tempDir.js';
 import { byTier, VARIANT } from '../../support/tier.js';
 import { RawSocket, set } from '../support/rawSocket.js';
@@ -207,24 +208,26 @@ describe('a slow disk', () => {
 
   it('bounds the log backlog and returns BUSY', VARIANT, async () => {
     const flags = ['--fsync', 'everysec', '--max-value', '1mb'];
-    const server = await startFaulty('fdatasync:delay_enter=4000000:when=3+', ...flags);
-    const socket = await RawSocket.connect(server.url);
+    const server = await startFaulty('pwrite64:delay_enter=3000000:when=20..21', ...flags);
+    // Together they write more than the feed holds.
+    const sockets = await Promise.all(upTo(24).map(() => RawSocket.connect(server.url)));
     const value = Buffer.alloc(500_000, 'x');
     let [busy, pending] = [0, 0];
     const endMs = performance.now() + 60_000;
     for (let n = 0; busy === 0 && performance.now() < endMs; n++) {
-      const { status } = await socket.request(set(n, `key ${n % 20}`, value));
-      if (status === 21) busy++;
-      else expect(status).toBe(0);
-      if (n % 10 !== 0) continue;
+      const writes = sockets.map((socket, id) => socket.request(set(n, `key ${id}`, value)));
       const { log } = (await http(server, '/v1/stats')).json();
       pending = Math.max(pending, log.pending_bytes);
+      for (const { status } of await Promise.all(writes)) {
+        if (status === 21) busy++;
+        else expect(status).toBe(0);
+      }
     }
     expect(busy).toBeGreaterThan(0);
     expect(pending).toBeLessThan(20_000_000);
     const metrics = (await http(server, '/metrics')).body;
     expect(metrics).toMatch(/^orlop_log_deferred_total [1-9]/m);
-    socket.socket.terminate();
+    for (const { socket } of sockets) socket.terminate();
     await stopNode(server);
   });
 });

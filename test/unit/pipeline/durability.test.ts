@@ -236,15 +236,18 @@ test('no response is held under everysec', () => {
   expect(seen(session)).toEqual([[0, 0]]);
 });
 
-test('the first write wakes a sleeping log thread; reads and further writes do not', () => {
+test('without an appender, a write wakes the log thread and waits for its commit', async () => {
   const { harness, walState, send } = open('everysec');
   harness.store.publish(true);
   const session = harness.session();
-  walState.sleepFlag.trySleep(() => false);
+  const reader = harness.session();
   send(session, get(0, 'k'));
   expect(walState.work).toBe(0);
   send(session, set(1, 'k', 'v'));
-  expect(walState.work).toBe(1);
-  send(session, set(2, 'k', 'v'));
-  expect(walState.work).toBe(1);
+  send(reader, get(0, 'k'));
+  expect([walState.work, seen(session).length, seen(reader).length]).toEqual([1, 1, 1]);
+  walState.markWritten(0, walState.beginCommit());
+  walState.unlock();
+  await tick();
+  expect(seen(session).at(-1)).toEqual([1, 0]);
 });

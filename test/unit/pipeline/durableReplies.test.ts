@@ -21,7 +21,10 @@ async function open(fsync: FsyncPolicy = 'everysec') {
     { database: 0, bytes: MIB, mode: 'noeviction' },
   ]);
   node.store.publish(true);
-  const writeLog = (): void => walState.markWritten(changeSequence(node.store.openAllFeeds()));
+  const writeLog = (): void => {
+    walState.markWritten(changeSequence(node.store.openAllFeeds()), walState.beginCommit());
+    walState.unlock();
+  };
   return { node, walState, writeLog };
 }
 
@@ -34,14 +37,14 @@ async function redisClient(node: CallFixture) {
   return { send, connection, whenWithheld };
 }
 
-test('a durable write waits for the kernel but no sync, and others wait for neither', async () => {
+test('a write waits for the kernel but no sync, and a read waits for neither', async () => {
   const { node, walState, writeLog } = await open();
   const clear = { id: 0, opcode: OP_CLEAR, encoding: clearTarget(0) };
   const cached = { ...set(0, '', 'v'), key: storedKey(1, keyBytes('k')) };
-  for (const write of [set(0, 'k', 'v'), call('incr a', 'incr b'), clear]) {
+  for (const write of [set(0, 'k', 'v'), call('incr a', 'incr b'), clear, cached]) {
     const session = node.session();
     expect(node.runFor(1, [write], session)).toEqual([]);
-    expect(node.runFor(0, [cached, get(1, 'k')], node.session())).toHaveLength(2);
+    expect(node.runFor(0, [get(1, 'k')], node.session())).toHaveLength(1);
     writeLog();
     await expect.poll(() => session.responses).toMatchObject([{ status: STATUS.OK }]);
   }
@@ -102,11 +105,10 @@ test('with fsync always, whenLogged waits for the sync', async () => {
 test('Redis commands run directly, and their replies wait for the log', async () => {
   const { node, writeLog } = await open();
   const { send, connection, whenWithheld } = await redisClient(newNode(node) as CallFixture);
-  const cache = await redisClient(node);
+  const reader = await redisClient(node);
   const script = "eval redis.call('incr',KEYS[1]) 1 n";
-  await cache.send('select 1');
   // The first run of a script is a CALL.
-  await send('select 1', script, 'select 0');
+  await send("eval redis.call('get',KEYS[1]) 1 n", `script load ${script.split(' ')[1]}`);
   const { addedRequests } = connection.session;
   for (const commands of [
     ['rpush list a b', 'llen list'],
@@ -114,12 +116,14 @@ test('Redis commands run directly, and their replies wait for the log', async ()
     [script],
     ['multi', 'incr a', 'incr b', 'exec'],
     ['multi', script, 'exec'],
-    ['set k v', 'select 1', 'set k v', 'quit'],
+    ['select 1', 'set k v'],
+    [script],
+    ['set k v', 'select 0', 'set k v', 'quit'],
   ]) {
     const { sentBytes } = connection.replies;
     const replies = send(...commands);
     await whenWithheld();
-    await cache.send('set k v', script);
+    await reader.send('get k');
     expect([connection.replies.sentBytes, connection.isIdle]).toEqual([sentBytes, false]);
     writeLog();
     expect((await replies).join()).not.toContain('ERR');

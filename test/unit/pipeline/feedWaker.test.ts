@@ -40,12 +40,12 @@ test('a burst of writes wakes the replicator between its ticks, before the feed 
   const cluster = new LinkedPipelines(topology, { feedBytes: 8 * MIB });
   const node = cluster.node('a');
   const client = node.openClient();
-  const wakeCounts = [1, 2, 3, 4].map(() => {
+  const requests = [1, 2, 3, 4].map(() => {
     for (let n = 0; n < 32; n++) {
       node.pipeline.submit(client, frameOf(set(n, 'key', Buffer.alloc(MIB / 32))));
       cluster.run();
     }
-    return node.progress.wakeCount;
+    return node.progress.takeReleaseRequest();
   });
-  expect(wakeCounts).toEqual([0, 1, 1, 2]);
+  expect(requests).toEqual([false, true, false, true]);
 });

@@ -307,7 +307,8 @@ async function readUnlogged() {
   const session = disk.harness.session();
   const earlier = walState.beginCommit();
   disk.send(session, get(1, 'a'), set(2, 'a', 'later'));
-  walState.markLocated(earlier);
+  walState.markWritten(0, earlier);
+  walState.unlock();
   await disk.serve();
   expect([disk.reads, session.responses]).toEqual([[], []]);
   const responses = async (): Promise<unknown[]> => {
@@ -321,7 +322,8 @@ test('a read waits for the commit that gives its value a location', async () => 
   const { walState, disk, responses } = await readUnlogged();
   const commit = walState.beginCommit();
   disk.locate('a', { file: 9, offset: 800 });
-  walState.markLocated(commit);
+  walState.markWritten(0, commit);
+  walState.unlock();
   expect(await responses()).toEqual([
     [1, STATUS.OK, valueFor('a').toString()],
     [2, STATUS.OK, undefined],

@@ -93,7 +93,7 @@ export function startingManifest(folder: string): Manifest {
 }
 
 /** Replays the folder's files in order into a new store. */
-export function replay(folder: string, nowMs: number): Rig {
+export function replay(folder: string, nowMs: number, device = systemDevice): Rig {
   const rig = new Rig({ build: 'release' });
   rig.nowMs = nowMs;
   const replayer = new Replayer({
@@ -104,7 +104,7 @@ export function replay(folder: string, nowMs: number): Rig {
     pause: () => undefined,
   });
   for (const { number } of readManifest(systemDevice, folder)?.files ?? []) {
-    const scan = new FileScan(systemDevice, logPath(folder, number));
+    const scan = new FileScan(device, logPath(folder, number));
     scanBlocks(scan, (cursor) => {
       while (cursor.next()) {
         if (cursor.kind === 'put') replayer.put(scan.bytes, cursor);

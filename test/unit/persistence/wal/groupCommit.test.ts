@@ -18,7 +18,7 @@ interface Wait {
 }
 
 /** Runs the loop for 6 s of virtual time, and writes a key in the first wait after 3 s. */
-function waitsAroundWrite(): Wait[] {
+async function waitsAroundWrite(): Promise<Wait[]> {
   const rig = new Rig({ feedBytes: MIB, build: 'release' });
   rig.store.publish(true);
   const walState = WalState.create();
@@ -35,7 +35,7 @@ function waitsAroundWrite(): Wait[] {
   });
   onTestFinished(() => wait.mockRestore());
   const folder = newFolder();
-  runGroupCommitLoop(
+  await runGroupCommitLoop(
     {
       store: rig.store.handle,
       walState: walState.buffer,
@@ -48,7 +48,11 @@ function waitsAroundWrite(): Wait[] {
       commands: new MessageChannel().port1,
     },
     {
-      device: systemDevice,
+      // A sync beside the commits would take real time.
+      device: {
+        ...systemDevice,
+        create: (path) => ({ ...systemDevice.create(path), startSync: undefined }),
+      },
       clock: { nowMs: () => rig.nowMs, monotonicMs: () => atMs },
       random: seededRandom(1),
       notify: () => {},
@@ -58,8 +62,8 @@ function waitsAroundWrite(): Wait[] {
   return waits;
 }
 
-test('the log thread stops polling when all is synced, and then asks to be woken', () => {
-  const waits = waitsAroundWrite();
+test('the log thread stops polling when all is synced, and then asks to be woken', async () => {
+  const waits = await waitsAroundWrite();
   for (const { timeoutMs, isAsleep } of waits) expect(isAsleep).toBe(timeoutMs > 100);
   const [before, ...after] = waits.filter(({ atMs }) => atMs >= 3_000);
   expect(before?.isAsleep).toBe(true);

@@ -1,0 +1,68 @@
+/** The steps of a commit that are the same on the log thread and on a thread that serves. */
+import { commitSequence, takeCut } from '../../store/consistentCut.js';
+import type { FeedReader } from '../../store/feedReader.js';
+import { copyShared } from '../../store/sharedMemoryCopy.js';
+import type { LogFile } from '../format/logFile.js';
+import type { ActiveFile } from './activeFile.js';
+
+/** About as long as a running thread takes to store a transaction. */
+const ATTEMPTS = 100;
+
+export class FeedCommit {
+  /** Whether the marks are a cut, and include every write that was visible before `mark`. */
+  isComplete = true;
+  /** The `changeSequence` at the marks, if they are a cut. */
+  changes: number | undefined;
+  #commits = 0;
+  readonly #feeds: readonly FeedReader[];
+  readonly #active: ActiveFile;
+
+  constructor(feeds: readonly FeedReader[], active: ActiveFile) {
+    this.#feeds = feeds;
+    this.#active = active;
+  }
+
+  /** Marks the records that no thread has logged yet. See `takeCut` for `read`. */
+  mark(read?: (sequence: number) => void): void {
+    const feeds = this.#feeds;
+    let isPublished = true;
+    for (const feed of feeds) {
+      feed.skipToTail();
+      if (!feed.mark()) isPublished = false;
+    }
+    this.changes = undefined;
+    for (let attempt = 0; attempt < ATTEMPTS; attempt++) {
+      const commits = commitSequence(feeds);
+      if (commits === undefined) continue;
+      const changes = takeCut(feeds, read);
+      if (commitSequence(feeds) !== commits) continue;
+      this.changes = changes;
+      this.#commits = commits;
+      break;
+    }
+    this.isComplete = isPublished && this.changes !== undefined;
+  }
+
+  /** Whether the marked records may include some of a transaction or of a durable database. */
+  get needsBatch(): boolean {
+    const active = this.#active;
+    return this.changes !== active.get('changes') || this.#commits !== active.get('commits');
+  }
+
+  /** Notes that the file has, or will have, the marked records up to their cut. */
+  keepCut(): void {
+    if (this.changes === undefined) return;
+    this.#active.set('changes', this.changes);
+    this.#active.set('commits', this.#commits);
+  }
+}
+
+/** Copies the next marked records of a feed into the file's buffer. False if none are left. */
+export function copySpan(feed: FeedReader, file: LogFile): boolean {
+  if (!feed.nextSpan(file.blockFreeBytes)) return false;
+  const { spanAt, spanBytes } = feed;
+  const at = file.reserve(spanBytes);
+  copyShared(file.bytes, at, feed.memory, spanAt, spanAt + spanBytes);
+  file.appendReserved(spanBytes);
+  return true;
+}

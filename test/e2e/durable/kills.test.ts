@@ -1,0 +1,103 @@
+/** Kills a loaded node, and checks that no acknowledged write is undone. `KILLS=100` repeats it. */
+import { describe, expect, it, onTestFinished } from 'vitest';
+import { RespClient } from '../../support/respClient.js';
+import { upTo } from '../../support/stores.js';
+import { tempDir } from '../../support/tempDir.js';
+import { VARIANT } from '../../support/tier.js';
+import { respPortOf } from '../support/respPorts.js';
+import { startServer, type TestServer } from '../support/server.js';
+import { TestCluster } from '../support/testCluster.js';
+
+const KILLS = Number(process.env.KILLS ?? 1);
+const timeout = 30_000 * (KILLS + 1);
+const CLIENTS = 8;
+
+/** The padding spreads some scripts over several blocks of the log. */
+const TRANSFER = `
+  redis.call('set', KEYS[1], ARGV[1])
+  redis.call('set', KEYS[2], string.rep('x', ARGV[1] % 7 == 0 and 20000 or 10))
+  redis.call('set', KEYS[3], ARGV[1])`;
+
+/** One client's keys. In step n it logs a visitor in and the previous one out, and runs a script. */
+class Visitor {
+  acknowledged = 0;
+  readonly #tag: string;
+
+  constructor(tag: string) {
+    this.#tag = tag;
+  }
+
+  #key(name: string | number): string {
+    return `{${this.#tag}}:${name}`;
+  }
+
+  async run(server: TestServer): Promise<never> {
+    const client = await RespClient.connect(respPortOf(server));
+    const keys = ['from', 'padding', 'to'].map((name) => this.#key(name));
+    for (let step = 1; ; step++) {
+      const replies = await client.pipeline([
+        ['EVAL', TRANSFER, 3, ...keys, step],
+        ['SET', this.#key(step), 'ada'],
+        ['DEL', this.#key(step - 1)],
+      ]);
+      if (replies.some(({ type }) => type === '-')) throw new Error(JSON.stringify(replies));
+      this.acknowledged = step;
+    }
+  }
+
+  async check(client: RespClient): Promise<void> {
+    const names = ['from', 'to', this.acknowledged - 1].map((name) => this.#key(name));
+    const [from, to, session] = (await client.call('MGET', ...names)) as (string | null)[];
+    expect({ to, session }).toEqual({ to: from, session: null });
+    expect(Number(from)).toBeGreaterThanOrEqual(this.acknowledged);
+  }
+}
+
+async function loadAndKill(server: TestServer, round: number): Promise<Visitor[]> {
+  const visitors = upTo(CLIENTS).map((n) => new Visitor(`${round}:${n}`));
+  const runs = Promise.allSettled(visitors.map((visitor) => visitor.run(server)));
+  const least = (): number => Math.min(...visitors.map(({ acknowledged }) => acknowledged));
+  await expect.poll(least, { interval: 7 }).toBeGreaterThan(50 + ((37 * round) % 200));
+  await server.stop('SIGKILL');
+  await runs;
+  return visitors;
+}
+
+async function checkAll(visitors: readonly Visitor[], server: TestServer): Promise<void> {
+  const client = await RespClient.connect(respPortOf(server));
+  onTestFinished(() => client.close());
+  for (const visitor of visitors) await visitor.check(client);
+}
+
+describe.each([
+  { threads: '2', options: { timeout } },
+  { threads: '1', options: { timeout, ...VARIANT } },
+])('with $threads threads', ({ threads, options }) => {
+  const common = ['--resp-port', '0', '--threads', threads];
+
+  it('a restart keeps every acknowledged write, and every script whole', options, async () => {
+    const flags = [...common, '--data-dir', tempDir(), '--data-file-size', '1mb'];
+    let server = await startServer({ flags });
+    onTestFinished(async () => void (await server.stop('SIGKILL')));
+    for (const round of upTo(KILLS)) {
+      const visitors = await loadAndKill(server, round);
+      server = await startServer({ flags });
+      await checkAll(visitors, server);
+    }
+  });
+
+  it('the other owners have them, while the node is still down', options, async () => {
+    const folder = tempDir();
+    const cluster = await TestCluster.start((name) => [
+      ...common,
+      '--data-dir',
+      `${folder}/${name}`,
+    ]);
+    for (const round of upTo(KILLS)) {
+      if (round > 0) await cluster.launch(0).then(() => cluster.waitUntilStable());
+      const visitors = await loadAndKill(cluster.at(0), round);
+      // The last frames may still be in the sockets of the peers.
+      await expect.poll(() => checkAll(visitors, cluster.at(1))).toBeUndefined();
+    }
+  });
+});
