@@ -37,16 +37,19 @@ import {
 } from '../commands/workloads.js';
 import { type Binary, baselineAt, findPeers, ORLOP } from '../lib/binaries.js';
 import { type Compared, CpuComparison, type Side } from '../lib/cpuComparison.js';
-import type { Row } from '../lib/report.js';
+import { median, medianRatio, type Row, table, usText } from '../lib/report.js';
 import { isSelected, type Settings } from '../lib/settings.js';
+import { openSteadyLoad } from './steadyLoad.js';
 
 const KEYS = 100_000;
 const REQUESTS_PER_SECOND = 2000;
+const BUSY_REQUESTS_PER_SECOND = 20_000;
 const SET_SHARE = 0.1;
 /** Replication that continues after the last reply is part of the cost. */
 const DRAIN_MS = 50;
 /** At 2,000 requests a second, V8 needs this long to optimize. */
 const PACED_WARM_UP_MS = 10_000;
+const BUSY_WARM_UP_MS = 4000;
 const REST_AFTER_MS = 12_000;
 /** The data commands that are not common are many, and get this share of the time. */
 const OTHERS_SHARE = 0.1;
@@ -54,10 +57,17 @@ const SEED = 1;
 /** Their keys may be in different slots. */
 const SPLIT_COMMANDS = ['mget', 'mset'];
 
+interface Load extends Pick<Side, 'prepare' | 'run'> {
+  /** A time that the last `run` has measured, for a second table. */
+  timeUs?(): number;
+}
+
 interface Case {
   readonly name: string;
   /** Creates its data and connections. */
-  open(target: Target, defer: Defer): Promise<Pick<Side, 'prepare' | 'run'>>;
+  open(target: Target, defer: Defer): Promise<Load>;
+  /** The name of its `timeUs`. */
+  readonly time?: string;
   readonly timeShare?: number;
   readonly warmUpMs?: number;
   /** The names of the means that it counts in. */
@@ -120,22 +130,51 @@ const large: Case['open'] = async (target, defer) => ({
   run: await example('GET string', largeValues(60))({ ...target, isCluster: false }, defer),
 });
 
+const largeSets: Case['open'] = async (target, defer) => ({
+  run: await example('SET string value', largeValues(100))({ ...target, isCluster: false }, defer),
+});
+
+const timedSets: Case['open'] = async (target, defer) => {
+  const sets = await example('SET string value')(target, defer);
+  let micros = 0;
+  const run = async (ms: number): Promise<number> => {
+    const startMs = performance.now();
+    const operations = await sets(ms);
+    micros = (1000 * (performance.now() - startMs)) / operations;
+    return operations;
+  };
+  return { run, timeUs: () => micros };
+};
+
+/** Loads the keys, and returns a source of GETs and some SETs for them. */
+async function everydayRequests(target: Target, defer: Defer): Promise<() => Buffer> {
+  await loadFixtures({ ...target, isCluster: false }, defer, ['string'], { keys: KEYS });
+  const random = seededRandom(SEED);
+  return () => {
+    const key = `string:${random.below(KEYS)}`;
+    return encodeCommands([random.fraction() < SET_SHARE ? ['SET', key, VALUE] : ['GET', key]]);
+  };
+}
+
+const busy: Case['open'] = async (target, defer) => {
+  const nextRequest = await everydayRequests(target, defer);
+  return openSteadyLoad(target.port, BUSY_REQUESTS_PER_SECOND, nextRequest, defer);
+};
+
 /** One request at a time, at even intervals. */
 const paced: Case['open'] = async (target, defer) => {
-  await loadFixtures({ ...target, isCluster: false }, defer, ['string'], { keys: KEYS });
+  const nextRequest = await everydayRequests(target, defer);
   const connection = await Connection.open(target.port);
   defer(() => connection.close());
-  const random = seededRandom(SEED);
   // Timers cannot wait for less than a millisecond.
   const neverNotified = new Int32Array(new SharedArrayBuffer(4));
   const run = async (ms: number): Promise<number> => {
     const startMs = performance.now();
     const requests = Math.ceil((ms * REQUESTS_PER_SECOND) / 1000);
     for (let n = 0; n < requests; n++) {
-      const key = `string:${random.below(KEYS)}`;
-      const command = random.fraction() < SET_SHARE ? ['SET', key, VALUE] : ['GET', key];
+      const request = nextRequest();
       Atomics.wait(neverNotified, 0, 0, startMs + (n * ms) / requests - performance.now());
-      await connection.send(encodeCommands([command]), 1);
+      await connection.send(request, 1);
     }
     return requests;
   };
@@ -163,10 +202,20 @@ export function everydayPlan(): Plan {
     name: `a millisecond at rest, from ${REST_AFTER_MS / 1000} s after a load`,
     open: resting,
   };
+  const busyName = `${BUSY_REQUESTS_PER_SECOND} requests a second from 100 connections`;
+  const steady = { name: busyName, open: busy, time: 'p99 latency', warmUpMs: BUSY_WARM_UP_MS };
+  const logged = { name: 'pipelined SET, one node with a log', open: timedSets, time: 'time' };
   return [
-    [{ ...SETUPS.forwarding, hasLog: true }, [single('with data logs'), rest]],
+    [{ ...SETUPS.forwarding, hasLog: true }, [single('with data logs'), steady, rest]],
+    [SETUPS.log, [logged]],
     [LOCAL_READS_SETUP, [single('without logs, with local reads')]],
-    [SETUPS.forwarding, [{ name: 'pipelined GET of 60 KiB', open: large }]],
+    [
+      SETUPS.forwarding,
+      [
+        { name: 'pipelined GET of 60 KiB', open: large },
+        { name: 'pipelined SET of 100 KiB', open: largeSets },
+      ],
+    ],
   ];
 }
 
@@ -191,10 +240,27 @@ function plan(): Plan {
   ];
 }
 
-async function sideOf({ open }: Case, deployment: Deployment, defer: Defer): Promise<Side> {
+interface TimedSide extends Side {
+  /** The `timeUs` of each run, the warm-up included. */
+  readonly times: number[];
+}
+
+async function sideOf({ open }: Case, deployment: Deployment, defer: Defer): Promise<TimedSide> {
   const load = await open(deployment, defer);
-  const run = async (ms: number): Promise<number> => sleep(DRAIN_MS, await load.run(ms));
-  return { ...deployment.binary, pids: deployment.pids, ...load, run };
+  const times: number[] = [];
+  const run = async (ms: number): Promise<number> => {
+    const operations = await load.run(ms);
+    times.push(load.timeUs?.() ?? 0);
+    return sleep(DRAIN_MS, operations);
+  };
+  return { ...deployment.binary, pids: deployment.pids, ...load, run, times };
+}
+
+/** The median time of each side, and then the ratios to the last. */
+function timeCells(sides: readonly TimedSide[], rounds: number): string[] {
+  const series = sides.map(({ times }) => times.slice(-rounds));
+  const ratios = series.slice(0, -1).map((times) => medianRatio(times, series.at(-1) ?? []));
+  return [...series.map((times) => usText(median(times))), ...ratios.map((it) => it.toFixed(2))];
 }
 
 export async function benchPlainClient(settings: Settings): Promise<Row[]> {
@@ -204,7 +270,7 @@ export async function benchPlainClient(settings: Settings): Promise<Row[]> {
   return compareCases('plain-client', plan(), binaries, settings);
 }
 
-/** Prints one table. The ratios are to the last of the `binaries`. */
+/** Prints the tables. The ratios are to the last of the `binaries`. */
 export async function compareCases(
   bench: string,
   setups: Plan,
@@ -213,6 +279,7 @@ export async function compareCases(
 ): Promise<Row[]> {
   const comparison = new CpuComparison(bench, settings);
   const results = new Map<Case, Compared>();
+  const times: string[][] = [];
   for (const [setup, cases] of setups) {
     const selected = cases.filter(({ name }) => isSelected(settings, name));
     if (selected.length === 0) continue;
@@ -222,9 +289,10 @@ export async function compareCases(
       for (const it of selected) {
         const ms = settings.measuredMs * (it.timeShare ?? 1);
         await withCleanup(async (defer) => {
-          const sides: Side[] = [];
+          const sides: TimedSide[] = [];
           for (const deployment of deployments) sides.push(await sideOf(it, deployment, defer));
           results.set(it, await comparison.add(it.name, sides, it.warmUpMs ?? 2 * ms, ms));
+          if (it.time) times.push([`${it.name}: ${it.time}`, ...timeCells(sides, settings.rounds)]);
         });
       }
     });
@@ -235,5 +303,8 @@ export async function compareCases(
     if (parts.every((part) => part !== undefined)) comparison.addMean(mean, binaries, parts);
   }
   settings.print(comparison.toString());
+  const names = binaries.map(({ name }) => name);
+  const ratios = names.slice(0, -1).map((name) => `${name} ÷ ${names.at(-1)}`);
+  if (times.length > 0) settings.print(table(['µs', ...names, ...ratios], times));
   return comparison.rows;
 }
