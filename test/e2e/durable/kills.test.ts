@@ -18,7 +18,7 @@ const TRANSFER = `
   redis.call('set', KEYS[2], string.rep('x', ARGV[1] % 7 == 0 and 20000 or 10))
   redis.call('set', KEYS[3], ARGV[1])`;
 
-/** One client's keys. In step n it logs a visitor in and the previous one out, and runs a script. */
+/** One client. In step n it runs a script, logs a visitor in, and logs the previous one out. */
 class Visitor {
   acknowledged = 0;
   readonly #tag: string;

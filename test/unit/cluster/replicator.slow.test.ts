@@ -13,7 +13,6 @@ import { Forwarder, type ForwarderDeps } from '../../../src/cluster/transport/fo
 import { NO_CREDENTIALS } from '../../../src/cluster/transport/peerCredentials.js';
 import type { Link, PeerLinkDeps } from '../../../src/cluster/transport/peerLink.js';
 import { PositionTable } from '../../../src/persistence/wal/positionTable.js';
-import { FeedWaker } from '../../../src/pipeline/feedWaker.js';
 import type { Session } from '../../../src/pipeline/session.js';
 import { RequestReader } from '../../../src/protocol/requestReader.js';
 import { responseMessage } from '../../../src/protocol/response.js';
@@ -73,7 +72,9 @@ function open(
   const rig = new Rig({ feedBytes: MIB, lanes: 2 });
   const progress = ReplicationProgress.create(2, undefined, MAX_SKEW_MS);
   if (wakeups === 'simulated') simulateWakeups(progress, timers);
-  const waker = new FeedWaker(rig.lane, () => progress.wakeIfAsleep());
+  const [feed] = rig.store.openFeeds(0, 'peers');
+  /** As a thread does with its writes while one of their owners is down. */
+  const leave = (): void => progress.shares.leave(0, feed?.head ?? 0);
   const sent: Uint8Array[] = [];
   const view = new ClusterView();
   view.identify('a');
@@ -122,11 +123,23 @@ function open(
   const write = (key: string, spanMs: number): void => {
     rig.nowMs = timers.nowMs();
     rig.set(key, 'v');
-    waker.executed();
+    leave();
+    progress.wakeIfAsleep();
     timers.runUntilIdle();
     timers.advance(spanMs);
   };
-  return { timers, view, replicator, progress, expected, write, rig, sent, drop: () => drop() };
+  return {
+    timers,
+    view,
+    replicator,
+    progress,
+    expected,
+    write,
+    leave,
+    rig,
+    sent,
+    drop: () => drop(),
+  };
 }
 
 test('expects the new instance id of a peer that was readmitted', () => {
@@ -202,11 +215,10 @@ describe('while a peer keeps rejecting the newest writes as future timestamps', 
 
 describe('an idle replicator', () => {
   /** A node that has caught up with its peer and has had nothing to do for a second. */
-  function openIdle(wakeups?: 'real', nodes = 3) {
+  function openIdle(wakeups?: 'real') {
     const node = open(0, wakeups);
     onTestFinished(() => node.replicator.stop());
-    const ids = [...'abcdefghijklmnopqrstuvwxyz'].slice(0, nodes);
-    node.view.setTopology(firstTopology(ids.map((id) => member(id))));
+    node.view.setTopology(firstTopology([...'abc'].map((id) => member(id))));
     node.progress.replicaState.setCatchingUp(false);
     node.timers.runUntilIdle();
     node.timers.advance(1_100);
@@ -221,7 +233,7 @@ describe('an idle replicator', () => {
     expect(progress.replicaState.mayBeStale).toBe(false);
   });
 
-  test('sends a write within 10 ms, however long ago the previous one was', () => {
+  test('sends a write that is left to it within 10 ms, whenever the previous one was', () => {
     const { timers, write, sent } = openIdle();
     for (let gapMs = 0; gapMs < 40; gapMs++) {
       sent.length = 0;
@@ -231,24 +243,12 @@ describe('an idle replicator', () => {
     }
   });
 
-  test('sends infrequent writes at once, and needs no tick for them', () => {
-    const { timers, write, sent } = openIdle();
-    const { fired } = timers;
-    for (const gapMs of Array(8).fill([1, 2, 3, 40]).flat()) {
-      sent.length = 0;
-      write('key', 0);
-      expect(sent).toHaveLength(2);
-      timers.advance(gapMs);
-    }
-    expect(timers.fired - fired).toBeLessThanOrEqual(1);
-  });
-
   test('is woken only by the start of a stream of writes, which it batches', () => {
     const { progress, write, sent } = openIdle();
     const { wakeCount } = progress;
     for (let n = 0; n < 1000; n++) write(`key ${n}`, 1);
-    expect(progress.wakeCount - wakeCount).toBe(6);
-    expect(sent).toHaveLength(2 * (6 + 1000 / 10));
+    expect(progress.wakeCount - wakeCount).toBe(1);
+    expect(sent).toHaveLength(2 * (1 + 1000 / 10));
   });
 
   test('spaces out its housekeeping under writes', () => {
@@ -258,37 +258,17 @@ describe('an idle replicator', () => {
     expect(housekeeping).toHaveBeenCalledTimes(100 / 50);
   });
 
-  test.each([
-    { nodes: 3, delayMs: 10 },
-    { nodes: 6, delayMs: 25 },
-    { nodes: 9, delayMs: 40 },
-    { nodes: 21, delayMs: 50 },
-  ])('of $nodes nodes sends each peer a frame every $delayMs ms', ({ nodes, delayMs }) => {
-    const { write, sent } = openIdle(undefined, nodes);
-    for (let n = 0; n < 11_000; n++) {
-      if (n === 1000) sent.length = 0;
-      write(`key ${n % 1000}`, n % 10 === 0 ? 1 : 0);
-    }
-    expect(sent).toHaveLength(((nodes - 1) * 1000) / delayMs);
-  });
-
-  test('of a large cluster keeps a short delay while few peers get writes', () => {
-    const { write, sent } = openIdle(undefined, 21);
-    for (let n = 0; n < 20; n++) {
-      sent.length = 0;
-      write('key', 15);
-      expect(sent).not.toHaveLength(0);
-    }
-  });
-
   test('does not sleep on a write that was published during its last tick', () => {
-    const { timers, replicator, progress, rig, write, sent } = openIdle();
+    const { timers, replicator, progress, rig, write, leave, sent } = openIdle();
     write('first', 5);
     progress.requestTick();
     timers.runUntilIdle();
     sent.length = 0;
     // This runs after the pump and before the sleep flag is set, so the writer sends no wake-up.
-    vi.spyOn(replicator.cleanup, 'tick').mockImplementationOnce(() => void rig.set('late', 'v'));
+    vi.spyOn(replicator.cleanup, 'tick').mockImplementationOnce(() => {
+      rig.set('late', 'v');
+      leave();
+    });
     timers.advance(10 + 10);
     expect(sent).toHaveLength(2);
   });

@@ -94,7 +94,7 @@ test('the fan-out sends a write that stays unconfirmed', () => {
   expect(thread.peer.get('k')).toBe('v');
 });
 
-test('without a link of its own, a thread answers once the fan-out has sent the write', async () => {
+test('without its own link, a thread answers once the fan-out has sent the write', async () => {
   const thread = new Thread();
   thread.write('first');
   thread.link.onDown();

@@ -1,7 +1,6 @@
 /** Worker thread that writes a key at the time in each message, as an I/O thread would. */
 import { parentPort, workerData } from 'node:worker_threads';
 import * as shared from '../../../../dist/src/cluster/replication/replicationProgress.js';
-import { FeedWaker } from '../../../../dist/src/pipeline/feedWaker.js';
 import { requestFrame } from '../../../../dist/src/protocol/request.js';
 import { OP_SET } from '../../../../dist/src/protocol/wire.js';
 import { CLIENT } from '../../../../dist/src/security/principal.js';
@@ -9,12 +8,12 @@ import { Store } from '../../../../dist/src/store/store.js';
 
 const lane = Store.attach(workerData.store).openLane(workerData.lane);
 const progress = new shared.ReplicationProgress(workerData.progress);
-const waker = new FeedWaker(lane, () => progress.wakeIfAsleep());
 const frame = requestFrame({ id: 0, opcode: OP_SET, key: 'key', value: 'v' });
 
 parentPort.on('message', (nowMs) => {
   lane.push(0, CLIENT.permissions, nowMs, frame);
   lane.execute(nowMs);
-  waker.executed();
+  progress.shares.leave(workerData.lane, lane.arenaLanes[0].feedHead);
+  progress.wakeIfAsleep();
   parentPort.postMessage('written');
 });

@@ -75,7 +75,7 @@ test('one commit writes the records of all threads', () => {
   expect(replay(log.folder, log.rig.nowMs).scan().sort()).toEqual(['k0', 'k1']);
 });
 
-test('a thread leaves the file alone during a sync, beside which the log thread writes', async () => {
+test('during a sync, only the log thread writes', async () => {
   const { log, appenders } = open();
   log.rig.set('before', 'v');
   log.clockMs += 1000;
