@@ -49,6 +49,9 @@ export const GOLDEN_BLOCKS = {
 export const GOLDEN_KEY = Uint8Array.from({ length: 32 }, (_, index) => index * 5 + 1);
 export const GOLDEN_KEYS = new DataKeys([GOLDEN_KEY]);
 
+/** A manifest otherwise has the creation time of its file. */
+const WITHOUT_BIRTH_TIMES: Device = { ...systemDevice, birthOf: () => undefined };
+
 /** Writes a log with one finished and one unfinished file. */
 export function makeGolden(folder: string, device: Device = systemDevice): void {
   const ended = fileOf(folder, 1, GOLDEN_BLOCKS[1], device);
@@ -58,7 +61,7 @@ export function makeGolden(folder: string, device: Device = systemDevice): void 
   open.sync();
   open.close();
   const { node } = headerOf(1);
-  replaceManifest(systemDevice, folder, {
+  replaceManifest(WITHOUT_BIRTH_TIMES, folder, {
     node,
     next: 3,
     floor: 0n,
@@ -78,7 +81,7 @@ export function makeGoldenCompacted(folder: string, device: Device = systemDevic
   compacted.finish();
   compacted.close();
   fileOf(folder, 9, GOLDEN_BLOCKS[9], device).close();
-  replaceManifest(systemDevice, folder, {
+  replaceManifest(WITHOUT_BIRTH_TIMES, folder, {
     node: headerOf(1).node,
     next: 10,
     floor: versionAt(START_MS + 4500),
