@@ -40,7 +40,7 @@ import { fill, lease } from "./lease";
 import { merge, mergeRemote } from "./merge";
 import { mayMiss, removeIfMissed } from "./missedWrite";
 import { ping } from "./ping";
-import { purge } from "./purge";
+import { purge, purgeBeforeMerge } from "./purge";
 import { readPart } from "./readPart";
 import {
   deadlineMs, field, flags, has, isExpiryValid, keyAt, keyLength, kind, level, namespace_,
@@ -212,8 +212,10 @@ function runTierOperation(op: u32, hash: u64): u32 {
 /** Runs a merge, purge or replayed clear. Its feed record is marked if it came from a peer. */
 function runRecord(op: u32, hash: u64, permissions: u32): u32 {
   // Replication would take the record of a purge for an empty value.
-  setOrigin(op == OP_PURGE ? PERMISSION_PEER : permissions & PERMISSION_PEER);
-  const outcome = op != OP_MERGE ? (op == OP_PURGE ? purge(hash) : clear())
+  setOrigin(PERMISSION_PEER);
+  const isFeedFull = op == OP_MERGE && !purgeBeforeMerge(hash);
+  if (op != OP_PURGE) setOrigin(permissions & PERMISSION_PEER);
+  const outcome = isFeedFull ? DEFERRED : op != OP_MERGE ? (op == OP_PURGE ? purge(hash) : clear())
     : permissions & PERMISSION_REMOTE ? mergeRemote(hash) : merge(hash);
   setOrigin(0);
   return outcome;

@@ -1,13 +1,23 @@
 /** PURGE: drops this node's copy of a key, for example because it no longer owns the key. */
-import { FLAG_IF_ABSENT, FLAG_VERSION, STATUS_NOT_FOUND, STATUS_OK } from "../base/wire";
+import { databaseOf } from "../base/database";
+import { VERSION_COUNTER_BITS } from "../base/layout";
+import {
+  FLAG_EDIT_RECORD, FLAG_IF_ABSENT, FLAG_VERSION, STATUS_NOT_FOUND, STATUS_OK,
+} from "../base/wire";
 import { itemVersion, markUnlinked } from "../memory/item";
-import { replicatedVersion } from "../memory/itemStatus";
-import { versionOfInsert } from "../memory/version";
+import { TOMBSTONE_GRACE_MS, replicatedVersion } from "../memory/itemStatus";
+import { isPart } from "../memory/packed";
+import { isDurable } from "../memory/quota";
+import { floorVersion, nowMs, versionOfInsert } from "../memory/version";
+import { isApplyingBatch } from "../table/consistentCut";
 import { dropEntry } from "../table/entry";
-import { RECORD_PURGE, dropRecord, prepareRemoval, publishRecord } from "../table/feed";
-import { field, has, keyAt, keyLength } from "./request";
+import {
+  RECORD_PURGE, dropRecord, isFeedEnabled, prepareRemoval, publishRecord,
+} from "../table/feed";
+import { findDraft, hasDraftOfParts, isDraftDetached } from "./draft";
+import { field, has, keyAt, keyLength, kind } from "./request";
 import { DEFERRED, respondStatus } from "./response";
-import { entryAt, entryWord, lookUp, present } from "./write";
+import { current, entryAt, entryWord, lookUp, present } from "./write";
 
 /**
  * Drops the key if its version is at most the request's. Leaves no tombstone, since the key is not
@@ -44,4 +54,42 @@ function purgeHistory(hash: u64): u32 {
   if (!prepareRemoval(keyAt, keyLength, versionOfInsert(hash) - 1, RECORD_PURGE)) return DEFERRED;
   publishRecord();
   return respondStatus(STATUS_OK);
+}
+
+/**
+ * Precedes each merge. In a durable database it does the work of `purgeHistory` on every owner,
+ * whether a restored key arrives in the stream or in a catch-up. Returns false if the feed is full.
+ *
+ * The master decides that a delete is forgotten. A follower may still have its tombstone, which a
+ * restart prolongs. It drops one that is past its grace period, or else their keys would differ.
+ */
+export function purgeBeforeMerge(hash: u64): bool {
+  if (!isFeedEnabled || has(FLAG_EDIT_RECORD)) return true;
+  if (!isDurable(databaseOf(keyAt, keyLength))) return true;
+  const version = field(FLAG_VERSION);
+  if (version > floorVersion(hash) && !isPastGrace(version)) return true;
+  if (isPart(kind())) {
+    // A purge would also cover the parts that are in the log already.
+    if (isDraftDetached()) return true;
+    findDraft(hash, keyAt, keyLength);
+    if (hasDraftOfParts()) return true;
+  }
+  lookUp(hash, keyAt, keyLength);
+  while (isApplyingBatch && present != 0 && current == 0) {
+    const item = present;
+    const deleted = itemVersion(item);
+    if (deleted <= version || !isPastGrace(deleted)) break;
+    if (dropEntry(entryAt, entryWord, hash, deleted)) markUnlinked(item);
+    lookUp(hash, keyAt, keyLength);
+  }
+  const floor = floorVersion(hash);
+  if (present != 0 || version > floor) return true;
+  if (!prepareRemoval(keyAt, keyLength, floor, RECORD_PURGE)) return false;
+  publishRecord();
+  return true;
+}
+
+@inline
+function isPastGrace(version: u64): bool {
+  return (version >> VERSION_COUNTER_BITS) + TOMBSTONE_GRACE_MS <= nowMs;
 }

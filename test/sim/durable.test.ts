@@ -398,6 +398,30 @@ it('passes the merge of a restore or a remote cluster through the master', async
   expect(fixture.copiesOf('k')).toEqual(['v', 'v', 'v']);
 });
 
+it('keeps the merge of a key whose delete the master has forgotten', async () => {
+  const fixture = await Fixture.start(3, ONE_QUEUE);
+  const { cluster, world } = fixture;
+  const [master, , restarted] = await fixture.roles();
+  await fixture.set(master, 'k');
+  const { version = 0n } = cluster.node(master).peek('k', QUEUE.database);
+  expect(await fixture.run(master, 'DEL k')).toBe('OK :1');
+  await cluster.sleep(cluster.lagMs);
+  for (const host of world.hosts.values()) host.skewMs = 25 * 3_600_000;
+  await cluster.sleep(DEMOTION_MS);
+  for (const id of cluster.members) cluster.node(id).sweep();
+  // This node loads the tombstone again.
+  await cluster.stop(restarted, 'SIGKILL');
+  await cluster.start(restarted);
+  await fixture.stabilize();
+  const merge = { opcode: wire.OP_MERGE, flags: wire.FLAG_VERSION, version, key: 'k', value: 'v' };
+  expect(await fixture.send(master, merge, PEER)).toBe('OK');
+  await cluster.sleep(cluster.lagMs);
+  expect(fixture.copiesOf('k')).toEqual(['v', 'v', 'v']);
+  for (const id of cluster.members) await cluster.stop(id, 'SIGKILL');
+  for (const id of cluster.members) await cluster.start(id);
+  expect(fixture.copiesOf('k')).toEqual(['v', 'v', 'v']);
+});
+
 it('waits for a majority of the owners, says so, and goes on with any', async () => {
   const fixture = await Fixture.start(5, ONE_QUEUE);
   const { cluster } = fixture;

@@ -31,8 +31,8 @@ const PRECEDENCE: readonly number[] = [...TRANSIENT, STATUS.OK, STATUS.EXISTS];
 
 /**
  * Whether a record is old enough for the cluster to have forgotten a later delete of its key. A
- * purge then precedes its merge on the same connection, which keeps their order in the log. That
- * cannot be done in a durable database, whose replicas get the merge from the master.
+ * purge then precedes its merge on the same connection, which keeps their order in the log. In a
+ * durable database, each owner logs its own (`assembly/commands/purge.ts`).
  */
 export function mayOutliveDelete(
   { view, clock }: MergeForwardingDeps,

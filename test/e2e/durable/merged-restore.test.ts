@@ -13,12 +13,15 @@ const LATER_MS = 25 * 3_600_000;
 
 const temp = useTempDir();
 
-it('keeps a merged restore through a restart of all nodes', async () => {
+it.each(['evict', 'noeviction'])('keeps a merged restore through a restart, %s', async (mode) => {
   expect(skewProblem()).toBeUndefined();
   const skew = new Skew();
   onTestFinished(() => skew.close());
   const environment = skew.environment(0);
-  const flags = (name: string) => ['--replicas', '2', '--data-dir', join(temp.root, name)];
+  const flags = (name: string) => [
+    ...['--replicas', '2', '--quota', `0=4mb:${mode}`],
+    ...['--data-dir', join(temp.root, name)],
+  ];
   const cluster = await TestCluster.start(flags, 3, { environment });
   await cluster.waitUntilRecovered();
   const file = join(temp.root, 'backup');
