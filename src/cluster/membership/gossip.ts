@@ -100,6 +100,7 @@ export class Gossip {
   readonly #packets: PacketWriter;
   readonly #rpc: UdpRpc;
   readonly #prober: Prober;
+  readonly #rivalListeners = new Map<number, AppStateListener>();
   readonly #pushPull: PushPull;
   readonly #joiner: Joiner;
   readonly #suspects: Suspects;
@@ -266,6 +267,11 @@ export class Gossip {
     this.#appStateListeners.set(topic, listener);
   }
 
+  /** Registers the listener for a peer's value that differs from this node's of the same version. */
+  onRivalState(topic: number, listener: AppStateListener): void {
+    this.#rivalListeners.set(topic, listener);
+  }
+
   #endpointOf(to: string): string | undefined {
     const member = this.#memberList.get(to);
     if (member !== undefined) return endpointOfMember(member);
@@ -418,7 +424,10 @@ export class Gossip {
 
   #applyAppState(appState: AppState, notify: boolean): void {
     const { topic, version, bytes, from } = appState;
-    if (version <= (this.#appStates.get(topic)?.version ?? -1)) return;
+    const known = this.#appStates.get(topic);
+    if (notify && version === known?.version && Buffer.compare(bytes, known.bytes) !== 0)
+      this.#rivalListeners.get(topic)?.(version, bytes, from);
+    if (version <= (known?.version ?? -1)) return;
     if (bytes.length > APP_STATE_MAX)
       throw new RangeError(`application state of ${bytes.length} bytes is too long`);
     this.#appStates.set(topic, { ...appState, bytes: Uint8Array.from(bytes) });

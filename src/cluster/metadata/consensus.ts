@@ -53,6 +53,7 @@ import {
   includesChange,
   isAlone,
   isJoinTarget,
+  isSuccessor,
   isValidRequest,
   isVoter,
   MAX_PROPOSALS,
@@ -233,6 +234,10 @@ class MetadataConsensus {
     if (!attempt.voters.includes(from)) return;
     // A node that has taken over a voter's address must not be counted for both.
     if (response.kind === 'promised' && response.member.id !== from) return;
+    // An acceptor on the other side of a fork may report a value that this side could never accept.
+    const found = response.kind === 'promised' ? response.accepted : undefined;
+    const { current } = this.state.hardState;
+    if (found && current && !isSuccessor(current, attempt.instance, found.value)) return;
     const isNewPromise = response.kind === 'promised' && !attempt.round.votes.has(from);
     const promisers = isNewPromise ? [...attempt.promisers, response.member] : attempt.promisers;
     const round = handleResponse(attempt.round, from, response, this.#rules(attempt, promisers));

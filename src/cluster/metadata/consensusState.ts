@@ -115,9 +115,16 @@ export function isValidRequest(
   { current }: HardState,
   request: MessageOf<'prepare' | 'accept'>,
 ): boolean {
-  if (request.kind === 'prepare') return true;
-  const step = tryDecode(() => decodeTopology(request.value));
-  if (step === undefined || step.version !== request.instance.version) return false;
+  return request.kind === 'prepare' || isSuccessor(current, request.instance, request.value);
+}
+
+export function isSuccessor(
+  current: Topology | undefined,
+  instance: PaxosInstanceId,
+  value: EncodedTopology,
+): boolean {
+  const step = tryDecode(() => decodeTopology(value));
+  if (step === undefined || step.version !== instance.version) return false;
   if (current === undefined) return step.previousDigest === NO_DIGEST;
   return step.cluster === current.cluster && step.previousDigest === topologyDigest(current);
 }

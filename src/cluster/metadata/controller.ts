@@ -215,6 +215,10 @@ export class Controller {
       this.#gate.onAnnouncement(from);
       this.metadata.onAnnouncement(announcement.cluster, version, announcement.digest, from);
     });
+    gossip.onRivalState(RPC_TOPICS.metadata, (version, bytes, from) => {
+      const rival = decodeAnnouncement(bytes);
+      if (rival) this.metadata.onAnnouncement(rival.cluster, version, rival.digest, from);
+    });
     gossip.onChange((member, before) => {
       if (!isPresent(member) || before === 'suspect') this.reconcileSoon();
       if (before === 'alive' || member.state !== 'alive' || member.id === gossip.self.id) return;

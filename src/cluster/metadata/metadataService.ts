@@ -53,10 +53,7 @@ export interface MetadataServiceDeps extends Pick<Runtime, 'clock' | 'timers' | 
   readonly mayAdmit?: (id: string) => boolean;
   readonly onTopology: (topology: Topology) => void;
   readonly onRejected: (change: Change, reason: string) => void;
-  /**
-   * The service has stopped: storage failed, a peer has a conflicting topology, or the cluster
-   * version is not supported.
-   */
+  /** The service has stopped: storage failed, or the cluster version is not supported. */
   readonly onFailure: (error: Error) => void;
 }
 
@@ -89,6 +86,8 @@ export class MetadataService {
   /** The longest that a save or a vote has taken for the pending change. */
   #stepMs = 0;
   #hasUnsavedTopology = false;
+  /** The last version of which a peer has announced another topology. */
+  #forkedVersion: number | undefined;
   #stopped = false;
   #timer: Timer | undefined;
 
@@ -243,11 +242,20 @@ export class MetadataService {
   onAnnouncement(cluster: string, version: number, digest: string, from: string): void {
     const { current } = this.#state.hardState;
     if (current?.cluster !== cluster || this.#stopped) return;
-    if (version === current.version && digest !== topologyDigest(current)) {
-      this.#fail(new Error(`${from} has a conflicting topology version ${version}`));
-    } else if (version > current.version) {
-      this.fetchTopology(from);
-    }
+    if (version > current.version) this.fetchTopology(from);
+    else if (version === current.version && digest !== topologyDigest(current))
+      this.#endFork(version);
+  }
+
+  /**
+   * A member that starts from an older copy of its directory has forgotten its votes, so a version
+   * can be decided twice. Only the side with a majority can decide the next, which all then adopt.
+   * If that has forked too, each side has members of its own, and further versions would not help.
+   */
+  #endFork(version: number): void {
+    if (this.#forkedVersion === version - 1) return;
+    this.#forkedVersion = version;
+    this.propose({ kind: 'advance', version });
   }
 
   #schedule(): void {

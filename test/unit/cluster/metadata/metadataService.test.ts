@@ -288,7 +288,7 @@ describe('MetadataService', () => {
     expect([a.version, b.version]).toEqual([before + 2, before + 2]);
   });
 
-  test('reports rejected changes and stops on a conflicting topology', () => {
+  test('reports rejected changes and ends a version that has two topologies', () => {
     const network = new FakeNetwork();
     const [a] = startThree(network, storesFor(network)) as [TestNode, TestNode, TestNode];
     network.run(20_000);
@@ -298,6 +298,10 @@ describe('MetadataService', () => {
     ]);
     const { cluster, version } = a.metadata.topology as Topology;
     a.metadata.onAnnouncement(cluster, version, 'f'.repeat(16), 'b');
-    expect(a.failures.length).toBe(1);
+    network.run(5000);
+    expect([a.version, a.failures]).toEqual([version + 1, []]);
+    a.metadata.onAnnouncement(cluster, version + 1, 'f'.repeat(16), 'b');
+    network.run(5000);
+    expect(a.version).toBe(version + 1);
   });
 });
