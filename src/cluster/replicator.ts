@@ -34,6 +34,7 @@ import { type Member, membersOf, type Topology } from '../topology/topology.js';
 import { highestCommonVersion } from '../topology/versions.js';
 import { DurableReplication, type DurableReplicationDeps } from './durable/durableReplication.js';
 import { withRoutedMerges } from './durable/routedMerges.js';
+import { stampFile } from './durable/stampFile.js';
 import { LinkMonitor, type LinkMonitorDeps } from './membership/linkMonitor.js';
 import { Cleanup } from './rebalance/cleanup.js';
 import { MasterHandover, type MasterHandoverDeps } from './rebalance/masterHandover.js';
@@ -71,7 +72,7 @@ export interface ReplicatorDeps
       | 'failureTimeoutMs'
     >,
     Pick<LostWritesDeps, 'lossTimes'>,
-    Pick<DurableReplicationDeps, 'positions'>,
+    Pick<DurableReplicationDeps, 'positions' | 'stamps'>,
     Pick<LinkMonitorDeps, 'hasBusyThread'>,
     Pick<MasterHandoverDeps, 'minThreadGeneration'> {
   readonly store: Store;
@@ -117,6 +118,7 @@ export function replicationFilesOf({ dataDir, dataKeys = [], fsync }: Config) {
     checkpointStore: checkpointFile(writeBehindDevice(systemDevice), dataDir),
     lossTimes: lossTimesFile(failFastDevice(systemDevice), dataDir),
     lastContact: lastContactFile(writeBehindDevice(systemDevice), dataDir),
+    stamps: stampFile(writeBehindDevice(systemDevice), dataDir),
     shutdownMarker: shutdownMarkerFile(failFastDevice(systemDevice), dataDir, fsync !== 'always'),
   };
 }

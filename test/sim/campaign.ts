@@ -26,6 +26,7 @@ const SHARES = {
   combined: 2,
   relay: 2,
   queue: 2,
+  damage: 1,
 };
 const WEIGHTED_SCENARIOS = Object.entries(SHARES).flatMap(([name, share]) =>
   Array<string>(share).fill(name),

@@ -44,6 +44,15 @@ export class Disk {
     });
   }
 
+  /** Returns a function that puts the durable files back as they are now. */
+  snapshot(): () => void {
+    const files = new Map(this.#files);
+    return () => {
+      this.#files.clear();
+      for (const [name, bytes] of files) this.#files.set(name, bytes);
+    };
+  }
+
   /** Drops most unsynced writes. With `wipe`, erases all files. */
   crash(wipe: boolean): void {
     for (const { name, bytes } of this.#inFlight) {

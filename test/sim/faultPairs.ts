@@ -99,6 +99,27 @@ interface ActiveFault {
 const isAmong = (faults: readonly Fault[], fault: Fault): boolean => faults.includes(fault);
 const losesData = (fault: Fault): boolean => fault === 'lost disk' || fault === 'power failure';
 
+/** The durable writes that an owner has in its memory or, if it is down, on its disk. */
+export async function findCopiedWrites(
+  cluster: SimulatedQueueCluster,
+  durable: readonly QueueHistory[],
+): Promise<Set<SentWrite>> {
+  const found = new Set<SentWrite>();
+  for (const node of cluster.members) {
+    const owned = durable.filter(({ queue }) => cluster.ownersOf(queue).includes(node));
+    const peek = owned.length > 0 ? await cluster.openCopy(node) : undefined;
+    if (peek === undefined) continue;
+    for (const { queue, writes } of owned) {
+      const storedValueOf = (key: string): string | undefined => {
+        const { status, value } = peek(key, queue.database);
+        return status === STATUS.OK ? value : undefined;
+      };
+      for (const write of writesIn(queue, writes, storedValueOf)) found.add(write);
+    }
+  }
+  return found;
+}
+
 export class FaultPair {
   readonly #deps: FaultPairDeps;
   readonly #durable: readonly QueueHistory[];
@@ -248,39 +269,20 @@ export class FaultPair {
   async #crash(fault: Fault, nodes: readonly string[]): Promise<void> {
     const { cluster } = this.#deps;
     this.#hasLostData ||= losesData(fault);
-    const before = this.#hasLostData ? await this.#findCopiedWrites() : undefined;
+    const before = this.#hasLostData ? await findCopiedWrites(cluster, this.#durable) : undefined;
     for (const node of nodes) {
       if (fault === 'lost disk') await cluster.wipe(node);
       else if (fault === 'power failure') await cluster.powerOff(node);
       else await cluster.stop(node, 'SIGKILL');
     }
     if (before === undefined) return;
-    const after = await this.#findCopiedWrites();
+    const after = await findCopiedWrites(cluster, this.#durable);
     for (const history of this.#durable) {
       const destroyed = history.writes.filter((it) => before.has(it) && !after.has(it));
       history.markDestroyed(destroyed);
       if (destroyed.length > 0)
         cluster.note(`  no copy of ${destroyed.length} writes to ${history.queue.prefix} is left`);
     }
-  }
-
-  /** The durable writes that an owner has in its memory or, if it is down, on its disk. */
-  async #findCopiedWrites(): Promise<Set<SentWrite>> {
-    const { cluster } = this.#deps;
-    const found = new Set<SentWrite>();
-    for (const node of cluster.members) {
-      const owned = this.#durable.filter(({ queue }) => cluster.ownersOf(queue).includes(node));
-      const peek = owned.length > 0 ? await cluster.openCopy(node) : undefined;
-      if (peek === undefined) continue;
-      for (const { queue, writes } of owned) {
-        const storedValueOf = (key: string): string | undefined => {
-          const { status, value } = peek(key, queue.database);
-          return status === STATUS.OK ? value : undefined;
-        };
-        for (const write of writesIn(queue, writes, storedValueOf)) found.add(write);
-      }
-    }
-    return found;
   }
 
   /** Only a wrong clock lets anything expire, so the other nodes need no sweepers. */

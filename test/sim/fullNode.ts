@@ -66,6 +66,7 @@ export class Volume implements ShutdownMarker {
   readonly positions: PositionTable | undefined;
   readonly acksBeforeSync: boolean = false;
   readonly log: LogLink | undefined;
+  readonly stamps: ReplicatorDeps['stamps'];
   #isUnclean = false;
   #baseline: ClearBaseline | undefined;
   readonly clearBaseline: ClearBaselineStore = {
@@ -230,6 +231,7 @@ export class FullNode implements Process {
       pipeline: () => this.#thread.pipeline,
       callLocalFrame: (frame, callback) => this.#thread.pipeline.callLocalFrame(frame, callback),
       shutdownMarker: volume,
+      stamps: volume.stamps,
       dataLog: volume.log && {
         ...volume.log,
         hasDroppedClears: () => true,

@@ -4,14 +4,16 @@
  * also loses what is not synced, and changes the boot id.
  */
 import { ignore } from '../../src/base/ignore.js';
+import { type StampStore, stampFile } from '../../src/cluster/durable/stampFile.js';
 import type { Config } from '../../src/config/config.js';
 import { Compactor } from '../../src/persistence/compaction/compactor.js';
-import { parseFileNumber } from '../../src/persistence/disk/fileNames.js';
+import { logPath } from '../../src/persistence/disk/fileNames.js';
+import { readManifest } from '../../src/persistence/format/manifest.js';
 import { loadFiles } from '../../src/persistence/recovery/load.js';
 import { type OpenedLog, openLockedFolder } from '../../src/persistence/recovery/open.js';
 import { readPositions, recoverPositions } from '../../src/persistence/recovery/positions.js';
 import { recover } from '../../src/persistence/recovery/recovery.js';
-import { salvageFolder } from '../../src/persistence/recovery/salvage.js';
+import { type SalvagedFile, salvageFolder } from '../../src/persistence/recovery/salvage.js';
 import { storeOptions } from '../../src/persistence/storeOptions.js';
 import type { PositionTable } from '../../src/persistence/wal/positionTable.js';
 import { WalState } from '../../src/persistence/wal/walState.js';
@@ -38,6 +40,14 @@ interface Machine {
   readonly device: MemoryDevice;
   /** The number of power failures so far. */
   readonly boots: number;
+}
+
+/** The contents of the data directory at one moment. */
+interface Directory {
+  readonly device: MemoryDevice;
+  readonly isUnclean: boolean;
+  readonly checkpoints: ReturnType<Volume['checkpointStore']['load']>;
+  readonly baseline: ReturnType<Volume['clearBaseline']['load']>;
 }
 
 interface Recovered {
@@ -73,8 +83,10 @@ async function recoverOn(host: Host, machine: Machine, config: Config, threads: 
 export class LoggedVolume extends Volume {
   override readonly acksBeforeSync = true;
   override readonly log: LogLink = { walState: WalState.create(), secrets: [] };
+  override readonly stamps: StampStore;
   readonly #host: Host;
   #machine: Machine;
+  #restored: Directory | undefined;
   readonly #writer: WalWriter;
   readonly #waiters: (() => void)[] = [];
   #isWoken = false;
@@ -85,10 +97,10 @@ export class LoggedVolume extends Volume {
     const machine =
       previous === undefined ? { device: new MemoryDevice(), boots: 0 } : previous.#copyMachine();
     const volume = new LoggedVolume(host, machine, await recoverOn(host, machine, config, threads));
-    volume.save(previous?.load() ?? false);
-    const checkpoints = previous?.checkpointStore.load();
+    if (previous === undefined) return volume;
+    const { isUnclean, checkpoints, baseline } = previous.#directory();
+    volume.save(isUnclean);
     if (checkpoints) volume.checkpointStore.save(checkpoints);
-    const baseline = previous?.clearBaseline.load();
     if (baseline) volume.clearBaseline.save(baseline);
     return volume;
   }
@@ -103,7 +115,9 @@ export class LoggedVolume extends Volume {
     const files = { device, folder: DATA_DIR, fileBytes: FILE_BYTES, existingBytes: 0 };
     const feeds = store.openAllFeeds();
     const deps = { clock, random, walState, feeds, notify: ignore, bootId: bootIdOf(machine) };
-    this.#writer = new WalWriter({ ...files, ...deps, positions }, opened.manifest);
+    const ofStore = { positions, durableDatabases: () => store.durableDatabases };
+    this.#writer = new WalWriter({ ...files, ...deps, ...ofStore }, opened.manifest);
+    this.stamps = stampFile(device, DATA_DIR);
     store.publish(true);
     walState.wake = () => this.#wake();
     walState.onProgress = (progress, callback) => {
@@ -161,6 +175,39 @@ export class LoggedVolume extends Volume {
     return { ...this.#machine, device: this.#machine.device.afterKill() };
   }
 
+  #directory(): Directory {
+    const [checkpoints, baseline] = [this.checkpointStore.load(), this.clearBaseline.load()];
+    return this.#restored ?? { device: this.device, isUnclean: this.load(), checkpoints, baseline };
+  }
+
+  /** Like a snapshot of a block device, it keeps the birth times of the files. */
+  snapshot(): Directory {
+    return { ...this.#directory(), device: this.device.afterKill() };
+  }
+
+  /** Call it once the process has ended. The machine does not restart. */
+  restore(directory: Directory): void {
+    this.#restored = directory;
+    this.#machine = { ...this.#machine, device: directory.device };
+  }
+
+  /** The paths, oldest first. */
+  get logFiles(): string[] {
+    const { files = [] } = readManifest(this.device, DATA_DIR) ?? {};
+    return files.map(({ number }) => logPath(DATA_DIR, number));
+  }
+
+  /** Salvages the log of an ended process. It stays as it is if a start would accept it. */
+  salvage(): readonly SalvagedFile[] {
+    const { clock, random } = this.#host;
+    const deps = { device: this.device, clock, random, bootId: bootIdOf(this.#machine) };
+    const { files } = salvageFolder(deps, DATA_DIR);
+    // These two are not on the device, where the salvage changes them.
+    if (files.length > 0)
+      this.#restored = { ...this.#directory(), isUnclean: true, checkpoints: undefined };
+    return files;
+  }
+
   /** Loses any part of what is not synced. Call it once the process has ended. */
   powerOff(): void {
     const { device, boots } = this.#machine;
@@ -170,15 +217,13 @@ export class LoggedVolume extends Volume {
   /** Damages the blocks that have these texts, and salvages the log of an ended process. */
   salvageWithout(texts: readonly string[]): void {
     const { device } = this.#machine;
-    const { clock, random } = this.#host;
-    for (const name of device.list(DATA_DIR).filter((it) => parseFileNumber(it) !== undefined)) {
-      const bytes = Buffer.from(device.get(`${DATA_DIR}/${name}`));
+    for (const path of this.logFiles) {
+      const bytes = Buffer.from(device.get(path));
       for (const text of texts)
         for (let at = bytes.indexOf(text); at >= 0; at = bytes.indexOf(text, at)) bytes[at] = 0;
-      device.put(`${DATA_DIR}/${name}`, new Uint8Array(bytes));
+      device.put(path, new Uint8Array(bytes));
     }
-    const { files } = salvageFolder({ device, clock, random }, DATA_DIR);
-    if (files.length === 0) throw new Error('the salvage has found no damage');
+    if (this.salvage().length === 0) throw new Error('the salvage has found no damage');
   }
 
   /** The store that the next process would start with. The disk does not change. */

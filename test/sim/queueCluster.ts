@@ -206,6 +206,11 @@ export class SimulatedQueueCluster implements QueueCluster {
     this.#volumes.get(id)?.powerOff();
   }
 
+  /** The data directory of a node that has been started. */
+  volumeOf(id: string): LoggedVolume {
+    return this.#volumes.get(id) as LoggedVolume;
+  }
+
   /** The log of a stopped node loses the blocks that have these texts, and is salvaged. */
   salvageWithout(id: string, ...texts: string[]): void {
     this.#volumes.get(id)?.salvageWithout(texts);
@@ -213,7 +218,7 @@ export class SimulatedQueueCluster implements QueueCluster {
 
   /** Compacts the oldest files of a running node's log. Returns false if it cannot now. */
   compact(id: string): Promise<boolean> {
-    return (this.#volumes.get(id) as LoggedVolume).compact();
+    return this.volumeOf(id).compact();
   }
 
   /** The next process of a stopped node starts with an empty data log. */

@@ -3,6 +3,7 @@ import { runBootstrap } from './bootstrapScenario.js';
 import { runCombined } from './combinedScenario.js';
 import { runConsensus } from './consensusScenario.js';
 import { runCrash } from './crashScenario.js';
+import { runDamage } from './damageScenario.js';
 import { runEdits } from './editsScenario.js';
 import { runFailover } from './failoverScenario.js';
 import { runFull } from './fullScenario.js';
@@ -43,6 +44,7 @@ const SCENARIOS: Readonly<Record<string, Scenario>> = {
   handover: runHandover,
   crash: runCrash,
   queue: runQueue,
+  damage: runDamage,
   links: runLinks,
   zone: runZone,
   full: runFull,

@@ -23,6 +23,7 @@ const SEEDS: Readonly<Record<string, number>> = {
   handover: byTier({ ci: 3, nightly: 100 }),
   crash: byTier({ ci: 2, nightly: 100 }),
   queue: byTier({ ci: 2, nightly: 500 }),
+  damage: byTier({ ci: 3, nightly: 100 }),
   links: byTier({ ci: 1, nightly: 100 }),
   zone: 1,
   full: byTier({ ci: 1, nightly: 15 }),

@@ -26,6 +26,7 @@ import type { StoreLane } from '../../store/lane.js';
 import type { Store } from '../../store/store.js';
 import { mayTakeOver, type ReplicaSet, replicaSetsOf } from '../../topology/replicaSets.js';
 import { membersOf, type Topology } from '../../topology/topology.js';
+import { topologyDigest } from '../../topology/topologyCodec.js';
 import type { ClusterClear } from '../repair/clusterClear.js';
 import { PHASE, SERVES } from '../replication/durableState.js';
 import { Forwarder, type ForwarderDeps } from '../transport/forwarder.js';
@@ -36,6 +37,7 @@ import { type DurableStatus, durableStatusOf } from './durableStatus.js';
 import { Master } from './master.js';
 import { clearRequests, restorationCodec } from './messages.js';
 import { PartitionLogs } from './partitionLogs.js';
+import { StampExchange, type StampExchangeDeps } from './stampExchange.js';
 import { firstTermOf, Takeover } from './takeover.js';
 
 export interface DurableReplicationDeps
@@ -43,6 +45,7 @@ export interface DurableReplicationDeps
       DurableContext,
       'logs' | 'arenas' | 'forwarder' | 'clears' | 'afterCut' | 'isUrgent'
     >,
+    Pick<StampExchangeDeps, 'stamps'>,
     Pick<ForwarderDeps, 'credentials' | 'makeLink'> {
   readonly lane: Pick<StoreLane, 'index' | 'arenaLanes'>;
   readonly positions: PositionTable;
@@ -67,6 +70,7 @@ export interface DurableReplicationDeps
  */
 interface Term {
   readonly topology: Topology;
+  readonly digest: string;
   readonly databases: number;
   readonly sets: ReadonlyMap<number, ReplicaSet>;
   readonly distinctSets: readonly ReplicaSet[];
@@ -111,6 +115,9 @@ export class DurableReplication {
   readonly #context: DurableContext;
   readonly #forwarder: Forwarder;
   readonly #master: Master;
+  readonly #stamps: StampExchange;
+  /** The peers with which this node has exchanged stamps since its start; see `askAll`. */
+  readonly #checkedPeers = new Map<string, boolean>();
   readonly #feeds: readonly FeedReader[];
   readonly #stepSoon: () => void;
   #term: Term;
@@ -126,7 +133,7 @@ export class DurableReplication {
    * The topology version in which this node has started, if `#mayHaveForgotten` holds. The node
    * then takes nothing over in that version, but proposes to end it.
    */
-  readonly #doubtfulVersion: number | undefined;
+  #doubtfulVersion: number | undefined;
   #cutWaiters: (() => void)[] = [];
   #clears: Uint8Array | undefined;
   #down: readonly string[];
@@ -167,21 +174,38 @@ export class DurableReplication {
     if (earlierTopology !== undefined) this.#noteOrigins(earlierTopology, new Map());
     else if (this.#mayHaveForgotten()) this.#doubtfulVersion = this.#term.topology.version;
     this.#reader = this.#createReader(0);
+    this.#stamps = this.#createStamps();
     this.#down = view.down;
     const runs = new Map<string, string>();
     this.#forwarder.onRun = (id, run) => {
       const follower = this.#master.followerOf(id);
       if ((runs.get(id) ?? run) !== run) follower.unlinkAll();
+      if (runs.get(id) !== run) runTask(this.#stamps.exchange(id));
       runs.set(id, run);
       follower.retryNow();
       this.#reviewSoon();
     };
     this.#forwarder.setPeers(view.peers);
     view.onLiveness(() => this.#onLiveness());
-    rpc.serve(RPC_TOPICS.durable, (from, body, reply) =>
-      reply(Uint8Array.of(Number(this.#mayRestore(from, body)))),
-    );
+    rpc.serve(RPC_TOPICS.durable, (from, body, reply) => {
+      if (this.#stamps.serve(from, body, reply)) return;
+      reply(Uint8Array.of(Number(this.#mayRestore(from, body))));
+    });
     this.#stepSoon();
+  }
+
+  #createStamps(): StampExchange {
+    const { version } = this.#term.topology;
+    return new StampExchange({
+      ...this.#deps,
+      logs: this.#context.logs,
+      runId: this.#deps.progress.runId,
+      topologyDigest: () => this.#term.digest,
+      changeSequence: () => this.#reader.sequence,
+      onOutdated: () => {
+        if (this.#mayHaveForgotten()) this.#doubtfulVersion = version;
+      },
+    });
   }
 
   stop(): void {
@@ -189,6 +213,7 @@ export class DurableReplication {
     this.#timer?.cancel();
     this.#cutRetry?.cancel();
     for (const follower of this.#master.followers.values()) follower.unlinkAll();
+    this.#stamps.stop();
     this.#forwarder.stop();
   }
 
@@ -274,6 +299,7 @@ export class DurableReplication {
     const sets = replicaSetsOf(topology, view.durable);
     return {
       topology,
+      digest: topologyDigest(topology),
       databases: view.durable,
       sets,
       distinctSets: [...new Set(sets.values())],
@@ -466,7 +492,8 @@ export class DurableReplication {
       propose({ kind: 'advance', version: topology.version });
       return;
     }
-    if (nowMs < term.startMs + HANDOVER_MS && !this.#havePeersSettled(term)) return;
+    const isEarly = nowMs < term.startMs + HANDOVER_MS;
+    if (isEarly && !(this.#havePeersSettled(term) && this.#havePeersChecked())) return;
     const isAlive = (id: string): boolean => view.isAlive(id);
     const isDue = ([partition, { holders }]: [number, ReplicaSet]): boolean =>
       !master.sets.has(partition) && mayTakeOver(holders, isAlive, isAlive);
@@ -477,6 +504,8 @@ export class DurableReplication {
       topology,
       sets,
       followerOf: master.followerOf,
+      digest: term.digest,
+      stamps: this.#stamps,
       shouldContinue: () => this.#term === term && !this.#isStopped,
       onTakenOver: (takenOver) => {
         this.#deps.beforeServing?.();
@@ -501,6 +530,19 @@ export class DurableReplication {
       runTask(this.#master.followerOf(id).claim([]), (reply) => {
         answer(reply !== undefined);
         if (reply !== undefined) this.#stepSoon();
+      }),
+    );
+  }
+
+  /**
+   * Whether all live peers have checked this node's data directory. A takeover asks only the other
+   * owners, and one of two may need none.
+   */
+  #havePeersChecked(): boolean {
+    return askAll(this.#checkedPeers, this.#deps.view.livePeerIds, (id, answer) =>
+      runTask(this.#stamps.exchange(id), (peer) => {
+        answer(peer !== undefined);
+        if (peer !== undefined) this.#stepSoon();
       }),
     );
   }

@@ -60,11 +60,14 @@ import {
   isWhole,
 } from './partitionLogs.js';
 import { applyEntries, applyLocally, claimAll } from './replicaService.js';
+import type { StampExchange } from './stampExchange.js';
 
 export interface TakeoverOptions {
   readonly topology: Topology;
+  readonly digest: string;
   readonly sets: ReadonlyMap<number, ReplicaSet>;
   readonly followerOf: (id: string) => Follower;
+  readonly stamps: Pick<StampExchange, 'exchange'>;
   readonly shouldContinue: () => boolean;
   /** Called at the end of the task, with the partitions that had enough answers. */
   readonly onTakenOver: (sets: ReadonlyMap<number, ReplicaSet>) => void;
@@ -174,7 +177,7 @@ export class Takeover {
   /** Calls `done` once all holders have answered or failed, or soon after enough have answered. */
   #claimAtHolders(done: () => void): void {
     const { view, timers } = this.#context;
-    const { sets, followerOf } = this.#options;
+    const { sets } = this.#options;
     const partitions = [...sets.keys()];
     const awaited = new Set([...new Set(sets.values())].flatMap(({ holders }) => holders.owners));
     let timer: Timer | undefined;
@@ -197,9 +200,23 @@ export class Takeover {
     };
     for (const id of [...awaited].filter((it) => it !== view.self)) {
       const held = partitions.filter((it) => sets.get(it)?.holders.owners.includes(id));
-      runTask(followerOf(id).claim(held), (reply) => onReply(id, reply));
+      runTask(this.#claimAt(id, held), (reply) => onReply(id, reply));
     }
     onReply(view.self);
+  }
+
+  /**
+   * A holder's answer counts only once it and this node have checked each other's data directory,
+   * since either may be an older copy whose positions claim to be complete. Such a copy has also
+   * forgotten its votes, so two nodes may be masters in different topologies of one version.
+   */
+  *#claimAt(id: string, partitions: readonly number[]): Task<Batch | undefined> {
+    const { followerOf, stamps, digest, shouldContinue } = this.#options;
+    const answer = yield* followerOf(id).claim(partitions);
+    const peer = answer && (yield* stamps.exchange(id));
+    if (peer === undefined || (peer.digest ?? digest) !== digest || !shouldContinue())
+      return undefined;
+    return peer.isOutdated ? yield* followerOf(id).claim(partitions) : answer;
   }
 
   /**

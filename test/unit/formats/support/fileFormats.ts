@@ -1,6 +1,7 @@
 /** The files of a data directory and backups. The Raft log is in `strongFormats.ts`. */
 
 import { ignore } from '../../../../src/base/ignore.js';
+import { type SavedStamps, stampFile } from '../../../../src/cluster/durable/stampFile.js';
 import {
   decodeHardState,
   encodeHardState,
@@ -218,6 +219,11 @@ function hintFileSample(keys: DataKeys): Sample {
   return fileSample('cluster.hints', save, (folder) => readHints(device, folder, CLOCK), meaning);
 }
 
+const STAMPS: SavedStamps = {
+  own: [{ run: CLUSTER, count: 7 }],
+  peers: [['10.0.0.1:7700', { run: 'f'.repeat(16), count: 300 }]],
+};
+
 function storeSample<T>(
   name: string,
   storeIn: (device: Device, folder: string) => { load(): unknown; save(value: T): void },
@@ -372,6 +378,12 @@ export const FILE_FORMATS: readonly Format[] = [
         scope: CLUSTER,
         peers: [{ id: '10.0.0.1:7700', run: CLUSTER, checkpoint: 1_700_000_000 }],
       }),
+      stamps: fileSample(
+        'cluster.stamps',
+        (folder) => stampFile(systemDevice, folder).save(STAMPS, ignore),
+        (folder) => stampFile(systemDevice, folder).load(),
+        STAMPS,
+      ),
       'lost writes': fileSample(
         'cluster.undelivered',
         (folder) => lossTimesFile(systemDevice, folder).save(LOSS_TIMES),
