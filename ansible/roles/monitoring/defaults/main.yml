@@ -7,5 +7,6 @@ monitoring_runbook_url: docs/operating/runbook.md
 monitoring_manage_services: true
 monitoring_prometheus_dir: /etc/prometheus
 monitoring_prometheus_group: prometheus
+monitoring_prometheus_listen_address: 127.0.0.1:9090
 monitoring_prometheus_url: http://localhost:9090
 monitoring_grafana_dir: /etc/grafana

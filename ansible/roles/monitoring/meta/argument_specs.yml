@@ -28,6 +28,9 @@ argument_specs:
       monitoring_prometheus_group:
         description: The group that may read the credentials.
         type: str
+      monitoring_prometheus_listen_address:
+        description: The address of a Prometheus that the role installs. It has no authentication.
+        type: str
       monitoring_prometheus_url:
         description: The address at which Grafana reaches Prometheus.
         type: str

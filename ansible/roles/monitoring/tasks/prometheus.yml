@@ -4,6 +4,15 @@
     path: "{{ _monitoring_config_path }}"
   register: _monitoring_found
 
+# The package starts Prometheus, which has no authentication, and keeps a file that is there.
+- name: Choose the address of a new Prometheus
+  ansible.builtin.copy:
+    content: |
+      ARGS="--web.listen-address={{ monitoring_prometheus_listen_address }}"
+    dest: /etc/default/prometheus
+    mode: "0644"
+  when: monitoring_manage_services and not _monitoring_found.stat.exists
+
 - name: Install Prometheus
   ansible.builtin.apt:
     name: prometheus
