@@ -19,7 +19,7 @@ export async function startNodeProcess(config: Config): Promise<Node> {
   const isShort = isMemoryShort(config.budget);
   if (isShort) releaseLargeBuffers();
   shareCompileCache();
-  enableGarbagePacing();
+  enableGarbagePacing(config.budget.limitBytes);
   const node = await startNode(config, { notifySystemd: true, logCrashes: true });
   setV8Flags(isShort);
   lowerCompilerPriority();

@@ -13,10 +13,21 @@ import { systemTimers, type Timers } from '../base/timers.js';
 import { COUNTER, increment, type ThreadCounters } from '../pipeline/sharedState.js';
 import { releaseFreeMemory } from './mallocOptions.js';
 
-/** Names one word that all threads share: the monotonic second in which one was last busy. */
-const BUSY_AT_KEY = 'orlop.busyAt';
+/** Shared by all threads. */
+interface Pacing {
+  /** The memory limit of the process. */
+  readonly limitBytes: number;
+  /** One word: the monotonic second in which a thread was last busy. */
+  readonly busyAt: Int32Array;
+}
+
+const PACING_KEY = 'orlop.pacing';
 /** The growth of buffers that is worth a minor collection. */
 const GROWTH_BYTES = 3 * MIB;
+/** The growth of old buffers that is worth a full one: a share of the free memory, or the least. */
+const OLD_GROWTH = { share: 1 / 8, minBytes: 8 * MIB };
+/** The growth of buffers after which V8 starts a full collection itself. */
+const V8_GROWTH_BYTES = 64 * MIB;
 const POLL_MS = { min: 10, max: 320 };
 /** A thread is busy if its event loop works for this share of a window. */
 const BUSY_SHARE = 0.03;
@@ -30,14 +41,36 @@ const MIN_WORK_MS = { pace: 30, compact: 500 };
 const { eventLoopUtilization } = performance;
 const bufferBytes = (): number => getHeapStatistics().external_memory;
 /** New contexts have it once `setV8Flags` has run. */
-let gc: ((options: { type: 'minor' }) => void) | undefined;
+let gc: ((options?: { type: 'minor' }) => void) | undefined;
+
+/**
+ * A buffer that has waited in a queue is old, so only a full collection frees it. That takes about
+ * a tenth of a second of CPU time, so it comes earlier than V8's own only near the limit. Returns
+ * whether it has run or begun.
+ */
+function collectOldBuffers(growthBytes: number, limitBytes: number): boolean {
+  if (growthBytes < OLD_GROWTH.minBytes) return false;
+  const freeBytes = limitBytes - process.memoryUsage.rss();
+  if (growthBytes < OLD_GROWTH.share * freeBytes) return false;
+  if (freeBytes < V8_GROWTH_BYTES) {
+    // The pause is better than being killed, and no buffer is added during it.
+    gc?.();
+    releaseFreeMemory();
+    return true;
+  }
+  // This buffer takes no pages, and makes V8 start a collection in small steps.
+  return new ArrayBuffer(V8_GROWTH_BYTES).byteLength > 0;
+}
 
 /** Waits for all threads, because the requests of a busy one may need any other. */
-async function paceUntilQuiet(busyAt: Int32Array, timers: Timers, clock: Clock): Promise<void> {
+async function paceUntilQuiet(pacing: Pacing, timers: Timers, clock: Clock): Promise<void> {
+  const { busyAt, limitBytes } = pacing;
   const seconds = (): number => Math.floor(clock.monotonicMs() / 1000);
   Atomics.store(busyAt, 0, seconds());
   let bytes = bufferBytes();
   let liveBytes = bytes;
+  /** The least size of the buffers since the last full collection. */
+  let leastBytes = bytes;
   let delayMs = POLL_MS.min;
   for (let windows = 1; seconds() - Atomics.load(busyAt, 0) < QUIET_SECONDS; windows++) {
     const start = eventLoopUtilization();
@@ -49,11 +82,14 @@ async function paceUntilQuiet(busyAt: Int32Array, timers: Timers, clock: Clock):
       const isFast = Math.abs(bytes - lastBytes) > GROWTH_BYTES / 2;
       delayMs = isFast ? POLL_MS.min : Math.min(2 * delayMs, POLL_MS.max);
       liveBytes = Math.min(liveBytes, bytes);
+      leastBytes = Math.min(leastBytes, bytes);
       if (bytes < liveBytes + GROWTH_BYTES) continue;
       gc ??= runInNewContext('globalThis.gc');
       gc?.({ type: 'minor' });
       liveBytes = bytes = bufferBytes();
       isTrimDue = true;
+      if (collectOldBuffers(bytes - leastBytes, limitBytes))
+        leastBytes = Math.min(bytes, bufferBytes());
     }
     if (eventLoopUtilization(start).utilization >= BUSY_SHARE) Atomics.store(busyAt, 0, seconds());
     if (isTrimDue) releaseFreeMemory();
@@ -73,8 +109,11 @@ async function compactHeap(counters: ThreadCounters, timers: Timers, clock: Cloc
 }
 
 /** Turns `paceGarbage` on for this thread and those that it starts later. */
-export function enableGarbagePacing(busyAt = new Int32Array(new SharedArrayBuffer(4))): void {
-  setEnvironmentData(BUSY_AT_KEY, busyAt);
+export function enableGarbagePacing(
+  limitBytes: number,
+  busyAt = new Int32Array(new SharedArrayBuffer(4)),
+): void {
+  setEnvironmentData(PACING_KEY, { limitBytes, busyAt } satisfies Pacing);
 }
 
 /**
@@ -86,15 +125,15 @@ export function paceGarbage(
   timers = systemTimers,
   clock = systemClock,
 ): void {
-  const busyAt = getEnvironmentData(BUSY_AT_KEY);
-  if (!(busyAt instanceof Int32Array)) return;
+  const pacing = getEnvironmentData(PACING_KEY) as Pacing | undefined;
+  if (pacing === undefined) return;
   let since = eventLoopUtilization();
   const observer = new PerformanceObserver(async () => {
     const { active, utilization } = eventLoopUtilization(since);
     if (active < MIN_WORK_MS.pace) return;
     if (utilization >= BUSY_SHARE) {
       observer.disconnect();
-      await paceUntilQuiet(busyAt, timers, clock);
+      await paceUntilQuiet(pacing, timers, clock);
       const hasWorked = eventLoopUtilization(since).active >= MIN_WORK_MS.compact;
       // Node may have been built without the inspector, or forbid its use.
       if (hasWorked) await compactHeap(counters, timers, clock).catch(ignore);

@@ -1,5 +1,5 @@
 import { setImmediate as settle } from 'node:timers/promises';
-import { beforeEach, expect, test, vi } from 'vitest';
+import { beforeEach, expect, onTestFinished, test, vi } from 'vitest';
 import { MIB } from '../../../src/base/sizes.js';
 import { enableGarbagePacing, paceGarbage } from '../../../src/node/garbagePacer.js';
 import { COUNTER, SharedState } from '../../../src/pipeline/sharedState.js';
@@ -42,9 +42,10 @@ vi.mock('node:v8', () => ({
   },
 }));
 vi.mock('node:vm', () => ({
-  runInNewContext: () => () => {
+  runInNewContext: () => (options?: { type: string }) => {
     thread.deadBytes = 0;
-    thread.actions.push('minor');
+    if (options === undefined) thread.liveBytes = 0;
+    thread.actions.push(options?.type ?? 'full');
   },
 }));
 vi.mock('node:inspector/promises', () => ({
@@ -63,13 +64,15 @@ vi.mock('../../../src/node/mallocOptions.js', () => ({
 
 const busyAt = new Int32Array(new SharedArrayBuffer(4));
 const counters = SharedState.create(1).counters(0);
+const LIMIT_BYTES = 512 * MIB;
 const PAUSE_MS = 150;
 let timers: ManualTimers;
 beforeEach(() => {
   Object.assign(thread, { liveBytes: 0, deadBytes: 0, polls: 0, actions: [] });
   timers = new ManualTimers();
   counters.fill(0);
-  enableGarbagePacing(busyAt);
+  vi.spyOn(process.memoryUsage, 'rss').mockReturnValue(0);
+  enableGarbagePacing(LIMIT_BYTES, busyAt);
   paceGarbage(counters, timers, timers);
 });
 
@@ -102,6 +105,24 @@ test('buffers that stay alive cause one collection, and one trim', async () => {
   thread.liveBytes = 50 * MIB;
   await run(12, 1);
   expect(thread.actions).toEqual(['minor', 'trim']);
+});
+
+test.each([
+  { freeMib: 400, actions: ['minor'] },
+  { freeMib: 100, actions: ['minor', 'incremental'] },
+  { freeMib: 50, actions: ['minor', 'full', 'trim'] },
+])('with $freeMib MiB free, old buffers cause $actions', async ({ freeMib, actions }) => {
+  vi.mocked(process.memoryUsage.rss).mockReturnValue(LIMIT_BYTES - freeMib * MIB);
+  const construct = (target: ArrayBufferConstructor, [bytes]: [number]): ArrayBuffer => {
+    if (bytes >= 64 * MIB) thread.actions.push('incremental');
+    return new target(bytes);
+  };
+  vi.stubGlobal('ArrayBuffer', new Proxy(ArrayBuffer, { construct }));
+  onTestFinished(() => void vi.unstubAllGlobals());
+  await run(1, 1);
+  thread.liveBytes = 20 * MIB;
+  await run(1, 1);
+  expect(thread.actions).toEqual(actions);
 });
 
 test('memory is returned once after each load, and the polling ends', async () => {
