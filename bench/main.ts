@@ -54,6 +54,7 @@ const BENCHES: Readonly<Record<string, Bench>> = {
   wait: { run: async (s) => (await import('./cluster/wait.js')).benchWait(s) },
   jobs: { run: async (s) => (await import('./cluster/jobs.js')).benchJobs(s) },
   'large-jobs': { run: async (s) => (await import('./cluster/largeJobs.js')).benchLargeJobs(s) },
+  container: { run: async (s) => (await import('./cluster/container.js')).benchContainer(s) },
   client: { run: async (s) => (await import('./server/client.js')).benchClient(s) },
   compression: { run: async (s) => (await import('./server/clientCosts.js')).benchCompression(s) },
   tracing: { run: async (s) => (await import('./server/clientCosts.js')).benchTracing(s) },

@@ -127,7 +127,7 @@ export async function startServers(
   count: number,
   optionsOf: (
     n: number,
-  ) => Pick<ServerOptions, 'path' | 'data' | 'flags' | 'memoryMb'> = () => ({}),
+  ) => Pick<ServerOptions, 'path' | 'node' | 'data' | 'flags' | 'memoryMb'> = () => ({}),
 ): Promise<Server[]> {
   const ports = await gossipPorts(count);
   const list = ports.map((port) => `127.0.0.1:${port}`).join(',');

@@ -21,7 +21,7 @@ export interface Row {
   readonly cpuUsPerOp: number | null;
   /** Fraction of a core used by the driver. Near 1, the driver may be the bottleneck. */
   readonly driverCpu: number | null;
-  /** The stored size of the value, in the benchmark of compression. */
+  /** The stored size of the value in `compression`, and the peak memory in `container`. */
   readonly bytes?: number;
 }
 

@@ -27,7 +27,8 @@ function loadDiscard(): SocketBuffers['discard'] {
     // It moves nothing, and returns the address.
     const at = Number(memmove(bytes, bytes, 0));
     const end = at + bytes.length;
-    const [from, to] = [roundUp(at, pageBytes), roundDown(end, pageBytes)];
+    const from = roundUp(at, pageBytes);
+    const to = roundDown(end, pageBytes);
     if (from >= to) return;
     madvise(from, to - from, MADV_DONTNEED);
     // Where huge pages are always on, the kernel would fill the gap again to form one.
