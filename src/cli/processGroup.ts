@@ -1,31 +1,13 @@
 /**
  * A program in a process group of its own, so that a signal also reaches the processes that it has
  * started, and a signal from the terminal reaches them only once, through this process.
- *
- * A SIGKILL for this process or its group would leave the program running. So a *watchdog*, in a
- * third group, ends it then (`workers/watchdog.ts`). On Windows, Node's job object does that.
  */
-import { type ChildProcess, spawn } from 'node:child_process';
+import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { constants } from 'node:os';
-import { ignore } from '../base/ignore.js';
-import { bundleEntry } from '../base/packageRoot.js';
 import { HAS_GROUPS, signalGroup, terminateTree } from './processTree.js';
 
 const FORWARDED = ['SIGHUP', 'SIGINT', 'SIGQUIT', 'SIGTERM', 'SIGUSR1', 'SIGUSR2'] as const;
-
-/** Rejects if it cannot be started. `graceMs` is the program's time from SIGTERM to SIGKILL. */
-export async function startWatchdog(graceMs: number): Promise<ChildProcess | undefined> {
-  if (!HAS_GROUPS) return undefined;
-  const watchdog = spawn(process.execPath, [bundleEntry('watchdog'), String(graceMs)], {
-    env: { ...process.env, NODE_OPTIONS: '' },
-    stdio: ['pipe', 'ignore', 'ignore'],
-    detached: true,
-  });
-  await once(watchdog, 'spawn');
-  watchdog.stdin.on('error', ignore);
-  return watchdog;
-}
 
 export class ProcessGroup {
   /**
@@ -33,26 +15,19 @@ export class ProcessGroup {
    * ended it. Rejects if it cannot be started.
    */
   readonly exited: Promise<number>;
-  readonly #pid: number | undefined;
+  /** Undefined if it cannot be started. */
+  readonly pid: number | undefined;
 
-  /**
-   * The program shares this process's standard streams, and gets its signals until it exits. Kill
-   * the watchdog once the program needs no more supervision.
-   */
-  constructor(
-    [file = '', ...args]: readonly string[],
-    env: NodeJS.ProcessEnv,
-    watchdog: ChildProcess | undefined,
-  ) {
+  /** The program shares this process's standard streams, and gets its signals until it exits. */
+  constructor([file = '', ...args]: readonly string[], env: NodeJS.ProcessEnv) {
     // Ctrl-Z is ignored: it would suspend this process, and leave the program unsupervised.
     const signals = [...FORWARDED, 'SIGTSTP'] as const;
     const forward = (signal: NodeJS.Signals): void => {
-      if (signal !== 'SIGTSTP' && this.#pid !== undefined) signalGroup(this.#pid, signal);
+      if (signal !== 'SIGTSTP' && this.pid !== undefined) signalGroup(this.pid, signal);
     };
     for (const signal of signals) process.on(signal, forward);
     const child = spawn(file, args, { env, stdio: 'inherit', detached: HAS_GROUPS });
-    this.#pid = child.pid;
-    if (child.pid !== undefined) watchdog?.stdin?.write(String(child.pid));
+    this.pid = child.pid;
     this.exited = once(child, 'exit')
       .then(([code, signal]) => code ?? 128 + constants.signals[signal as NodeJS.Signals])
       .finally(() => {
@@ -62,6 +37,6 @@ export class ProcessGroup {
 
   /** See `terminateTree`. */
   async terminate(graceMs: number): Promise<void> {
-    if (this.#pid !== undefined) await terminateTree(this.#pid, graceMs);
+    if (this.pid !== undefined) await terminateTree(this.pid, graceMs);
   }
 }

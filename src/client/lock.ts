@@ -200,6 +200,11 @@ export class Lock {
     this.#controller.abort(new LockLostError(this.#loss.message, { cause: this.#loss.cause }));
   }
 
+  /** The time until `signal` aborts unless a renewal succeeds; 0 once it has aborted. */
+  get remainingMs(): number {
+    return this.signal.aborted ? 0 : this.#abortAtMs - this.#lease.deps.clock.monotonicMs();
+  }
+
   #onRenewed(sentMs: number): void {
     const { ttlMs, deps } = this.#lease;
     const { leaseTimers = deps.timers } = deps;

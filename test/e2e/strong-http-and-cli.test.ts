@@ -1,6 +1,8 @@
 /** `/v1/strong/…`, `orlop strong`, `orlop lock` and the shard metrics, on one node. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
+import { open } from 'node:fs/promises';
+import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { packageFile } from '../../src/base/packageRoot.js';
 import { type Client, connect } from '../../src/client/index.js';
@@ -316,6 +318,18 @@ describe('orlop lock', () => {
     const { child, closed } = await hold(lock('killed', '--ttl', '10s'), script);
     child.kill('SIGKILL');
     expect(await closed).toEqual({ code: null, output: 'up\n' });
+  });
+
+  it('has the program killed when it is paused for longer than the lease', async () => {
+    const fifo = join(tempDir(), 'fifo');
+    const script = `mkfifo '${fifo}'; echo up; exec sleep 600 > '${fifo}'`;
+    const { child, closed } = await hold(lock('paused', '--ttl', '3s'), script);
+    const output = await open(fifo);
+    child.kill('SIGSTOP');
+    // The pipe ends with the program.
+    await output.readFile().finally(() => output.close());
+    child.kill('SIGCONT');
+    expect(await closed).toMatchObject({ code: 76 });
   });
 
   it('ends the program with SIGTERM when the only node is gone', async () => {

@@ -145,7 +145,8 @@ it('a single node goes on if the one that joins it crashes', () => {
 const SEEDS = Array.from({ length: byTier({ quick: 2, ci: 4, nightly: 100 }) }, (_, n) => n + 1);
 
 it.each(SEEDS)('stops, crashes and cuts in any order lose no edit, with seed %i', (seed) => {
-  const pair = new Pair({}, true, seed);
+  const strategy = ['multi-master', 'primary-replica', 'multi-master', 'chain'][seed % 4] ?? '';
+  const pair = new Pair({ strategy }, true, seed);
   const random = seededRandom(seed);
   let isCut = false;
   for (let step = 0; step < 12; step++) {
@@ -158,7 +159,8 @@ it.each(SEEDS)('stops, crashes and cuts in any order lose no edit, with seed %i'
     else if (random.below(2) === 0) pair.stop(id);
     else pair.kill(id);
     const editors = pair.settledEditors();
-    if (isCut) expect(editors).not.toBe('ab');
+    // With primaries, each side keeps its own keys.
+    if (isCut && strategy === 'multi-master') expect(editors).not.toBe('ab');
   }
   pair.expectNoLoss();
 });

@@ -1,5 +1,4 @@
 /** `orlop lock`: runs a program while it holds a lock. */
-import type { ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { parseDurationWithUnit } from '../../base/durations.js';
 import { codeOf, InputError, messageOf } from '../../base/errors.js';
@@ -7,7 +6,8 @@ import type { Lock } from '../../client/lock.js';
 import { OrlopError } from '../../protocol/errors.js';
 import { addConnectionFlags, type ConnectionFlags } from '../connectionFlags.js';
 import type { CliCommand, Shell } from '../context.js';
-import { ProcessGroup, startWatchdog } from '../processGroup.js';
+import { ProcessGroup } from '../processGroup.js';
+import { startWatchdog, type Watchdog } from '../watchdog.js';
 import { withClient } from '../withClient.js';
 
 interface LockFlags extends ConnectionFlags {
@@ -23,7 +23,7 @@ Examples:
 
 The program gets the fencing token in ORLOP_LOCK_TOKEN, and its exit code is passed on. If the
 lock is lost, the program gets SIGTERM, then SIGKILL, and the exit code is 76. The same signals
-end the program and its descendants if this command is killed.`;
+end the program and its descendants if this command is killed, and SIGKILL if it is paused.`;
 
 /** The lock's signal aborts a tenth of the lease before its end. The program gets half of that. */
 const GRACE_SHARE = 0.05;
@@ -32,7 +32,7 @@ const GRACE_SHARE = 0.05;
 async function runHolding(
   lock: Lock,
   graceMs: number,
-  watchdog: ChildProcess | undefined,
+  watchdog: Watchdog | undefined,
   program: readonly string[],
   shell: Shell,
 ): Promise<number> {
@@ -41,7 +41,8 @@ async function runHolding(
   const env = { ...shell.environment, ORLOP_LOCK_TOKEN: String(lock.token) };
   let group: ProcessGroup;
   try {
-    group = new ProcessGroup(program, env, watchdog);
+    group = new ProcessGroup(program, env);
+    if (group.pid !== undefined) watchdog?.watch(group.pid, lock);
     await Promise.race([group.exited, aborted]);
   } catch (error) {
     const code = codeOf(error) === 'ENOENT' ? 'PROGRAM_NOT_FOUND' : 'PROGRAM_NOT_EXECUTABLE';
@@ -64,12 +65,12 @@ async function lock(shell: Shell<LockFlags>, name: string, program: string[]): P
     // From now on only the lease decides how long the program may run.
     keepReconnecting();
     const graceMs = GRACE_SHARE * ttl;
-    let watchdog: ChildProcess | undefined;
+    let watchdog: Watchdog | undefined;
     try {
       watchdog = await startWatchdog(graceMs);
       shell.setExitCode(await runHolding(held, graceMs, watchdog, program, shell));
     } finally {
-      watchdog?.kill('SIGKILL');
+      watchdog?.dismiss();
       // A lost lock is gone or about to expire, and the cluster may be unreachable.
       if (!held.signal.aborted) await held.release();
     }
