@@ -280,7 +280,7 @@ it('commands across slots read and write each key at the level', async () => {
   expect(await socket.send(['mget', ...keys])).toBe(`*4${' $1 1'.repeat(4)}`);
   expect(await socket.send(['mset', ...keys.flatMap((key) => [key, 'new'])])).toBe('+OK');
   expect(atReply).toEqual(new Set(['new']));
-  for (const words of [['multi'], ...keys.map((key) => ['append', key, 'er']), ['exec']])
+  for (const words of [['multi'], ...keys.map((key) => ['set', key, 'newer']), ['exec']])
     await socket.send(words);
   expect(atReply).toEqual(new Set(['newer']));
   expect(await socket.send(['del', ...keys])).toBe(':4');

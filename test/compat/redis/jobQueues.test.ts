@@ -34,6 +34,8 @@ const cluster = TestCluster.shared((name, n) => [
   ...[...RESP_PORT_FLAGS, '--memory', '16mb', '--data-dir', join(folder, name)],
   ...['--unsharded-databases', `${QUEUES}`, ...(n > 0 ? ['--threads', '0'] : [])],
   ...['--quota', `${QUEUES}=8mb:noeviction,${SHARDED}=1mb:noeviction`],
+  // Sidekiq's transactions span slots in the sharded database. The other has only one slot.
+  ...['--resp-cross-slot', 'split'],
 ]);
 
 beforeAll(async () => {

@@ -33,7 +33,7 @@ const cluster = TestCluster.shared(
     ...['--users-file', new SecretFolder().write('users.yaml', users)],
     ...['--cluster-key', 'ab'.repeat(32), '--replicas', '2'],
     ...RPC_PORT_FLAGS,
-    ...RESP_PORT_FLAGS,
+    ...[...RESP_PORT_FLAGS, '--resp-cross-slot', 'split'],
   ],
   3,
   { token: ADMIN },
