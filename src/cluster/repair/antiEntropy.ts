@@ -28,6 +28,7 @@ import { HashTreeCache } from './hashTreeCache.js';
 import { RepairOperations, type RepairOperationsDeps } from './operations.js';
 import { CatchUpGate, type CatchUpGateDeps } from './rejoin/catchUpGate.js';
 import { RecoveryGate, type RecoveryGateDeps } from './rejoin/recoveryGate.js';
+import { RepairRecord } from './rejoin/repairRecord.js';
 import { StaleReplicaCheck, type StaleReplicaCheckDeps } from './rejoin/staleReplicaCheck.js';
 import { RepairClient, type RepairClientDeps } from './repairClient.js';
 import { handleRepairRequest, type RepairHandlerDeps } from './repairHandler.js';
@@ -37,13 +38,13 @@ import { RepairStats } from './repairStats.js';
 
 export interface RepairSchedulerDeps
   extends Runtime,
-    CatchUpGateDeps,
+    Omit<CatchUpGateDeps, 'record'>,
     Omit<RepairClientDeps, 'stats'>,
     Omit<RepairOperationsDeps, 'client' | 'trees' | 'checkpoints' | 'stats' | 'forgetting'>,
     Pick<ForgettingDeps, 'hints' | 'lostWrites'>,
     Pick<RepairHandlerDeps, 'changeCount' | 'clearVersions'>,
     Pick<CheckpointsDeps, 'checkpointStore' | 'walState' | 'hasKeptKeys'>,
-    Omit<RecoveryGateDeps, 'repairAll'>,
+    Omit<RecoveryGateDeps, 'repairAll' | 'record'>,
     Pick<StaleReplicaCheckDeps, 'isEmpty' | 'lastContact'> {}
 
 export interface LastRepair {
@@ -94,6 +95,7 @@ export class RepairScheduler {
   readonly staleCheck: StaleReplicaCheck;
   readonly recoveryGate: RecoveryGate;
   readonly catchUpGate: CatchUpGate;
+  readonly record = new RepairRecord();
   readonly #trees: HashTreeCache;
   readonly #checkpoints: Checkpoints;
   readonly #forgetting: Forgetting;
@@ -110,7 +112,7 @@ export class RepairScheduler {
   constructor(deps: RepairSchedulerDeps) {
     this.#deps = deps;
     const { view, store, clock } = deps;
-    const { stats } = this;
+    const { stats, record } = this;
     const { replicaState } = deps.progress;
     // From now on, writes are stamped by their arrival.
     store.takeCheckpoint(clock.nowMs());
@@ -131,12 +133,12 @@ export class RepairScheduler {
     const parts = { client, trees, checkpoints, stats, forgetting };
     this.operations = new RepairOperations({ ...deps, ...parts });
     this.staleCheck = new StaleReplicaCheck({ ...deps, replicaState, client });
-    this.catchUpGate = new CatchUpGate(deps);
+    this.catchUpGate = new CatchUpGate({ ...deps, record });
     const repairAll = (): void => {
       checkpoints.drop();
       this.scheduleAll();
     };
-    this.recoveryGate = new RecoveryGate({ ...deps, repairAll });
+    this.recoveryGate = new RecoveryGate({ ...deps, record, repairAll });
     this.#onLivenessChange();
     view.onLiveness(() => this.#onLivenessChange());
   }
@@ -233,7 +235,7 @@ export class RepairScheduler {
 
   /** Schedules a repair with one peer after a short delay. */
   schedule(id: string): void {
-    const isUrgent = this.isRecovering || this.catchUpGate.missedSinceMs.has(id);
+    const isUrgent = this.isRecovering || this.record.formerMasterMs.has(id);
     this.#scheduleWithin(id, isUrgent ? RECOVERING_DELAY_MS : DELAY_MS);
   }
 
@@ -305,14 +307,13 @@ export class RepairScheduler {
   /** Repairs from a peer, and records which of its stream generations that covers. */
   *#repairFrom(id: string, peer: Peer, isDue: boolean): Task {
     const { progress, view, clock, changeCount } = this.#deps;
-    const { client, operations, recoveryGate } = this;
+    const { client, operations, record } = this;
     const isTriggered = peer.dueMs !== NEVER;
     peer.dueMs = NEVER;
     const row = progress.rowOf(id) ?? interrupt();
     const run = progress.runIdOf(row);
     const stream = yield* client.checkWatermark(id, { id, run, round: 0, timeMs: 0 });
     const beganMs = clock.monotonicMs();
-    const recovery = recoveryGate.attempt;
     // Repair does not cover partitions that are migrating to this node.
     const coversAll = !this.#migrating;
     const plan = yield* operations.plan(id);
@@ -341,13 +342,12 @@ export class RepairScheduler {
       peer.unclearLeaves = report.unclearLeaves;
       peer.changeCounts = hasAll && report.cursor === 0n ? changeCounts : undefined;
     }
-    if (recovery !== recoveryGate.attempt) return;
-    this.catchUpGate.onRepaired(id, beganMs);
-    recoveryGate.onFetchedFrom(id);
+    if (beganMs < record.lostDataMs) interrupt();
+    record.add(id, { beganMs, hasAll, wasPeerRecovering: plan.status.isRecovering });
     if (!hasAll) return;
     if (stream !== undefined && progress.runIdOf(row) === run && coversAll)
       progress.setRepairedGeneration(row, stream.generation);
-    recoveryGate.onRepaired(id, !plan.status.isRecovering);
+    this.recoveryGate.evaluate();
   }
 
   #onSessionEnd(

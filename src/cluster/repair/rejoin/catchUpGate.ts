@@ -14,8 +14,10 @@ import type { LinkMonitor } from '../../membership/linkMonitor.js';
 import type { NodeContext } from '../../replication/nodeContext.js';
 import type { ReplicaState } from '../../replication/replicaState.js';
 import { DISCOVERY_MS } from './recoveryGate.js';
+import { GRADE, type RepairRecord } from './repairRecord.js';
 
 export interface CatchUpGateDeps extends Pick<NodeContext, 'clock' | 'view' | 'progress'> {
+  readonly record: RepairRecord;
   /** Whether the store currently rejects writes, in which case repair could apply nothing. */
   readonly isReadOnly: () => boolean;
   readonly links: Pick<LinkMonitor, 'reaches' | 'isBroken' | 'isCutFrom'>;
@@ -32,25 +34,22 @@ const BROKEN_LINK_TIMEOUTS = 3;
 const DEPOSED_REPAIR_MS = 3_000;
 
 export class CatchUpGate {
-  /** The peers that have writes of a former master that this node has missed, and since when. */
-  readonly #missedSinceMs = new Map<string, number>();
   /** When the link to each live member without one was first found down. */
   #unlinkedSinceMs = new Map<string, number>();
   /** The live in-sync members whose link to or from this node was broken at the last check. */
   #cutFrom: readonly string[] = [];
   readonly #deps: CatchUpGateDeps;
   readonly #state: ReplicaState;
-  /** Peers repaired from since this node fell behind. */
-  readonly #repairedFrom = new Set<string>();
+  readonly #record: RepairRecord;
   readonly #startMs: number;
-  #sinceMs: number;
   #tickMs = Number.POSITIVE_INFINITY;
 
   constructor(deps: CatchUpGateDeps) {
     this.#deps = deps;
     this.#state = deps.progress.replicaState;
     this.#startMs = deps.clock.monotonicMs();
-    this.#sinceMs = this.#startMs;
+    this.#record = deps.record;
+    this.#record.absenceMs = this.#startMs;
     this.#state.markStarting();
     let wasDemoted = false;
     deps.view.onTopology(() => {
@@ -73,52 +72,47 @@ export class CatchUpGate {
 
   /** The repairs that this node needs before it takes over keys of a former master. */
   get missedSinceMs(): ReadonlyMap<string, number> {
-    return this.#missedSinceMs;
+    return this.#record.formerMasterMs;
   }
 
   /** Records that a live member has been demoted, and that its last writes have not arrived. */
   onMissedWritesOf(id: string): void {
     const { view, links, clock } = this.#deps;
     if (links.reaches(id) && view.canRepairFrom(id))
-      this.#missedSinceMs.set(id, clock.monotonicMs());
+      this.#record.formerMasterMs.set(id, clock.monotonicMs());
     else this.#awaitReplicasOf(id, clock.monotonicMs());
   }
 
   #awaitReplicasOf(master: string, nowMs: number): void {
     const { view, links } = this.#deps;
     for (const id of view.inSyncPeerIds)
-      if (view.isAlive(id) && !links.isBroken(master, id)) this.#missedSinceMs.set(id, nowMs);
+      if (view.isAlive(id) && !links.isBroken(master, id))
+        this.#record.formerMasterMs.set(id, nowMs);
   }
 
   #forgetMissed(nowMs: number): void {
     const { view } = this.#deps;
-    for (const [id, sinceMs] of this.#missedSinceMs) {
+    for (const [id, sinceMs] of this.#record.formerMasterMs) {
       const isAwaited = view.isInSync(id) || nowMs - sinceMs < DEPOSED_REPAIR_MS;
-      if (!isAwaited || !view.isAlive(id)) this.#missedSinceMs.delete(id);
+      if (!isAwaited || !view.isAlive(id)) this.#record.formerMasterMs.delete(id);
     }
   }
 
   /** Records that this node has caught up while it was demoted. */
   onCaughtUp(): void {
-    this.#missedSinceMs.clear();
+    this.#record.formerMasterMs.clear();
   }
 
   /** Whether a repair from this peer is still needed. */
   needsRepairFrom(id: string): boolean {
     const { view } = this.#deps;
-    if (this.#missedSinceMs.has(id)) return true;
-    return this.#state.mayBeStale && !view.isInMinority && !this.#repairedFrom.has(id);
+    if (this.#record.formerMasterMs.has(id)) return true;
+    return this.#state.mayBeStale && !view.isInMinority && !this.hasRepairedFrom(id);
   }
 
   /** Whether this node has repaired from a peer since it last fell behind. */
   hasRepairedFrom(id: string): boolean {
-    return this.#repairedFrom.has(id);
-  }
-
-  /** Records a completed repair that started at the monotonic time `beganMs`. */
-  onRepaired(id: string, beganMs: number): void {
-    if (beganMs >= this.#sinceMs) this.#repairedFrom.add(id);
-    if (beganMs >= (this.#missedSinceMs.get(id) ?? 0)) this.#missedSinceMs.delete(id);
+    return this.#record.gradeSince(id, this.#record.absenceMs) !== GRADE.none;
   }
 
   /** Must be called continually, because a gap counts as a pause. `nowMs` is monotonic. */
@@ -134,8 +128,7 @@ export class CatchUpGate {
 
   /** Starts catching up, whatever was repaired before the monotonic time `nowMs`. */
   #restart(nowMs: number): void {
-    this.#sinceMs = nowMs;
-    this.#repairedFrom.clear();
+    this.#record.absenceMs = nowMs;
     this.#state.setCatchingUp(true);
   }
 
@@ -169,15 +162,15 @@ export class CatchUpGate {
     const { view, links } = this.#deps;
     if (view.livePeerIds.length > 0 || nowMs - this.#startMs > STARTUP_MS)
       this.#state.markStarted();
-    const isDiscovering = nowMs - this.#sinceMs < DISCOVERY_MS;
+    const isDiscovering = nowMs - this.#record.absenceMs < DISCOVERY_MS;
     const isDone = (id: string): boolean => {
       // A demoted member behind a broken link is like one that is down.
       if (!view.isInSync(id))
-        return this.#repairedFrom.has(id) || !view.isAlive(id) || links.isBroken(view.self, id);
+        return this.hasRepairedFrom(id) || !view.isAlive(id) || links.isBroken(view.self, id);
       if (links.isBroken(view.self, id) && !view.sharesKeysWith(id)) return true;
       // A demoted node goes on missing the writes of a master that cannot reach it.
       if (view.isDemoted && links.isBroken(id, view.self)) return false;
-      return this.#repairedFrom.has(id) || !(isDiscovering || view.isAlive(id));
+      return this.hasRepairedFrom(id) || !(isDiscovering || view.isAlive(id));
     };
     if (view.peerIds.every(isDone)) this.#state.setCatchingUp(false);
   }

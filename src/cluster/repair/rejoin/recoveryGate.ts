@@ -17,7 +17,8 @@ import { INITIAL_VERSION } from '../../../topology/bootstrap.js';
 import { ownershipKey } from '../../../topology/change.js';
 import { memberOf, type Topology } from '../../../topology/topology.js';
 import type { NodeContext } from '../../replication/nodeContext.js';
-import { RecoveryQuorum } from './recoveryQuorum.js';
+import { hasRecovered } from './recoveryQuorum.js';
+import { GRADE, type Grade, type RepairRecord } from './repairRecord.js';
 
 /** Persists across restarts that the node may be missing acknowledged writes. */
 export interface ShutdownMarker {
@@ -28,6 +29,7 @@ export interface ShutdownMarker {
 }
 
 export interface RecoveryGateDeps extends Pick<NodeContext, 'clock' | 'log' | 'view' | 'progress'> {
+  readonly record: RepairRecord;
   /** Schedules a repair from every peer. */
   readonly repairAll: () => void;
   /** Absent without a data directory. */
@@ -40,9 +42,6 @@ export const DISCOVERY_MS = 15_000;
 
 export class RecoveryGate {
   readonly #deps: RecoveryGateDeps;
-  #quorum = new RecoveryQuorum();
-  /** Peers fully repaired from, apart from writes with future timestamps, which may take hours. */
-  readonly #fetchedFrom = new Set<string>();
   /** Whether migrated data may have been lost and has not been streamed again. */
   #mayMissMigrated: boolean;
   /** The previous ownership of the migration that was in progress at startup. */
@@ -54,7 +53,6 @@ export class RecoveryGate {
   readonly #wasUnclean: boolean;
   #acksBeforeSync: boolean;
   #dueMs = 0;
-  #attempt = 0;
 
   constructor(deps: RecoveryGateDeps) {
     this.#deps = deps;
@@ -64,7 +62,7 @@ export class RecoveryGate {
     if (this.#wasUnclean) deps.progress.replicaState.setLostWrites(true);
     this.#acksBeforeSync = deps.shutdownMarker?.acksBeforeSync === true;
     if (this.#acksBeforeSync) this.#saveMarker(true);
-    const evaluate = (): void => this.#evaluate();
+    const evaluate = (): void => this.evaluate();
     deps.view.onTopology(evaluate);
     deps.view.onLiveness(evaluate);
   }
@@ -76,16 +74,10 @@ export class RecoveryGate {
     this.#deps.progress.replicaState.setCatchingUp(false);
   }
 
-  /** A repair counts only if this value did not change while it ran. */
-  get attempt(): number {
-    return this.#attempt;
-  }
-
   /** Invalidates all repairs so far. */
   #restartRecovery(): void {
-    this.#attempt++;
-    this.#quorum = new RecoveryQuorum();
-    this.#fetchedFrom.clear();
+    // A repair that began in this millisecond may have begun before.
+    this.#deps.record.lostDataMs = this.#deps.clock.monotonicMs() + 1;
     this.#deps.progress.replicaState.setLostWrites(true);
     this.#saveMarker(true);
     this.#deps.repairAll();
@@ -115,18 +107,6 @@ export class RecoveryGate {
     }
   }
 
-  /** Records a completed repair. `healthy` is false if the peer was recovering when it began. */
-  onRepaired(id: string, healthy: boolean): void {
-    if (!this.#deps.progress.replicaState.mayHaveLostWrites) return;
-    this.#quorum.onRepaired(id, healthy);
-    this.#evaluate();
-  }
-
-  /** Records that everything a peer has was fetched, except writes with future timestamps. */
-  onFetchedFrom(id: string): void {
-    if (this.#deps.progress.replicaState.mayHaveLostWrites) this.#fetchedFrom.add(id);
-  }
-
   /** Records that all incoming partitions were streamed during this run. */
   onMigrationStreamed(): void {
     this.#mayMissMigrated = false;
@@ -143,17 +123,23 @@ export class RecoveryGate {
 
   /** Whether a peer may still have writes that this node lost. */
   needsRepairFrom(id: string): boolean {
-    return this.#deps.progress.replicaState.mayHaveLostWrites && !this.#fetchedFrom.has(id);
+    return this.#deps.progress.replicaState.mayHaveLostWrites && this.#gradeOf(id) === GRADE.none;
+  }
+
+  #gradeOf(id: string): Grade {
+    const { record } = this.#deps;
+    return record.gradeSince(id, record.lostDataMs);
   }
 
   /** Re-evaluates periodically, since an awaited owner may be gone by now. */
   tick(nowMs: number): void {
     if (nowMs < this.#dueMs) return;
     this.#dueMs = nowMs + CHECK_INTERVAL_MS;
-    this.#evaluate();
+    this.evaluate();
   }
 
-  #evaluate(): void {
+  /** Ends the recovery if the record allows it. */
+  evaluate(): void {
     const { view, progress, log } = this.#deps;
     const { topology } = view;
     if (topology === undefined) return;
@@ -172,6 +158,6 @@ export class RecoveryGate {
     const isGone = (id: string): boolean =>
       isDiscoveryOver && memberOf(target, id) === undefined && !view.isAlive(id);
     const groups = view.distinctHolders().map((owners) => owners.map(({ id }) => id));
-    return this.#quorum.isComplete(view.self, groups, isGone);
+    return hasRecovered({ self: view.self, groups, gradeOf: (id) => this.#gradeOf(id), isGone });
   }
 }

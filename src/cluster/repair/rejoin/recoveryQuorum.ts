@@ -17,29 +17,24 @@
  * That makes two failed owners, which is beyond the guarantee.
  */
 import type { OwnerGroups } from '../../replication/consistencyLevel.js';
+import { GRADE, type Grade } from './repairRecord.js';
 
-/** The peers that a node has repaired from since it lost its data. */
-export class RecoveryQuorum {
-  readonly #repairedFrom = new Set<string>();
-  readonly #healthy = new Set<string>();
+export interface RecoveryFacts {
+  readonly self: string;
+  readonly groups: OwnerGroups;
+  /** The best repair from a peer since the loss. */
+  readonly gradeOf: (id: string) => Grade;
+  /** Whether an owner is not expected to return. */
+  readonly isGone: (id: string) => boolean;
+}
 
-  /** Records a completed repair. `healthy` is false if the peer was recovering when it began. */
-  onRepaired(id: string, healthy: boolean): void {
-    this.#repairedFrom.add(id);
-    if (healthy) this.#healthy.add(id);
-  }
-
-  /**
-   * Whether every quorum-acknowledged write has been recovered, for each owner group that includes
-   * `self`. `isGone` identifies owners that are not expected to return.
-   */
-  isComplete(self: string, groups: OwnerGroups, isGone: (id: string) => boolean): boolean {
-    return groups.every((group) => {
-      if (!group.includes(self)) return true;
-      const majority = Math.floor(group.length / 2) + 1;
-      const healthy = group.filter((id) => this.#healthy.has(id)).length;
-      if (healthy > group.length - majority) return true;
-      return group.every((id) => id === self || this.#repairedFrom.has(id) || isGone(id));
-    });
-  }
+/** Whether every write that a quorum has acknowledged is recovered, in each group of this node. */
+export function hasRecovered({ self, groups, gradeOf, isGone }: RecoveryFacts): boolean {
+  return groups.every((group) => {
+    if (!group.includes(self)) return true;
+    const majority = Math.floor(group.length / 2) + 1;
+    const healthy = group.filter((id) => gradeOf(id) === GRADE.fromHealthyPeer).length;
+    if (healthy > group.length - majority) return true;
+    return group.every((id) => id === self || gradeOf(id) >= GRADE.complete || isGone(id));
+  });
 }

@@ -5,6 +5,7 @@ import { NO_CLEARS } from '../../../../src/base/databases.js';
 import { seededRandom } from '../../../../src/base/random.js';
 import { systemTimers } from '../../../../src/base/timers.js';
 import { RepairScheduler } from '../../../../src/cluster/repair/antiEntropy.js';
+import { GRADE } from '../../../../src/cluster/repair/rejoin/repairRecord.js';
 import { decodeRepairRequest } from '../../../../src/cluster/repair/repairMessage.js';
 import { ReplicationProgress } from '../../../../src/cluster/replication/replicationProgress.js';
 import { watermarkResponse } from '../../../../src/cluster/replication/watermarkCheck.js';
@@ -229,12 +230,12 @@ describe('RepairScheduler', () => {
     'knows whether the peer was recovering at the start: %s',
     async (was) => {
       const fixture = new Fixture();
-      const onRepaired = vi.spyOn(fixture.repairs.recoveryGate, 'onRepaired');
       fixture.beforeRequest = (kind) =>
         fixture.b.progress.replicaState.setLostWrites(was && kind === 'status');
       fixture.advance(2_000);
       await fixture.completed(1);
-      expect(onRepaired.mock.calls).toEqual([['b', !was]]);
+      const grade = fixture.repairs.record.gradeSince('b', 0);
+      expect(grade).toBe(was ? GRADE.complete : GRADE.fromHealthyPeer);
     },
   );
 

@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
 import { CatchUpGate } from '../../../../src/cluster/repair/rejoin/catchUpGate.js';
+import { RepairRecord } from '../../../../src/cluster/repair/rejoin/repairRecord.js';
 import { ReplicationProgress } from '../../../../src/cluster/replication/replicationProgress.js';
 import { applyChange } from '../../../../src/topology/change.js';
 import type { Topology } from '../../../../src/topology/topology.js';
@@ -17,7 +18,9 @@ function start() {
   const progress = ReplicationProgress.create(1);
   const connect = (id: string, isUp: boolean): void =>
     progress.setConnected(progress.allocateRow(id) ?? 0, isUp);
+  const record = new RepairRecord();
   const gate = new CatchUpGate({
+    record,
     clock,
     view,
     progress,
@@ -31,7 +34,7 @@ function start() {
     }
   };
   const repair = (ids: string, beganMs = clock.monotonicMs()): void => {
-    for (const id of ids) gate.onRepaired(id, beganMs);
+    for (const id of ids) record.add(id, { beganMs, hasAll: true, wasPeerRecovering: false });
     run(100);
   };
   const demote = (id: string): void =>

@@ -2,6 +2,7 @@
 import { readdirSync } from 'node:fs';
 import { beforeEach, expect, test, vi } from 'vitest';
 import { RecoveryGate } from '../../../../../src/cluster/repair/rejoin/recoveryGate.js';
+import { RepairRecord } from '../../../../../src/cluster/repair/rejoin/repairRecord.js';
 import { shutdownMarkerFile } from '../../../../../src/cluster/repair/rejoin/shutdownMarker.js';
 import { ReplicationProgress } from '../../../../../src/cluster/replication/replicationProgress.js';
 import { systemDevice } from '../../../../../src/persistence/disk/device.js';
@@ -19,6 +20,17 @@ beforeEach(() => {
   folder = tempDir();
 });
 
+const clock = new ManualTimers();
+/** That of the node that was started last. */
+let record = new RepairRecord();
+
+function repair(gate: RecoveryGate, ids: string): void {
+  clock.advance(1);
+  const beganMs = clock.monotonicMs();
+  for (const id of ids) record.add(id, { beganMs, hasAll: true, wasPeerRecovering: false });
+  gate.evaluate();
+}
+
 /** Starts node `a`, which knows its topology from the beginning. */
 function start(acksBeforeSync: boolean, configuration = firstTopology(MEMBERS)) {
   const view = new ClusterView();
@@ -26,11 +38,13 @@ function start(acksBeforeSync: boolean, configuration = firstTopology(MEMBERS)) 
   const progress = ReplicationProgress.create(1);
   const marker = shutdownMarkerFile(systemDevice, folder, acksBeforeSync);
   const repairAll = vi.fn();
+  record = new RepairRecord();
   const gate = new RecoveryGate({
+    record,
     view,
     progress,
     shutdownMarker: marker,
-    clock: new ManualTimers(),
+    clock,
     log: QUIET,
     repairAll,
   });
@@ -48,11 +62,11 @@ test('with acks before fsync, only a clean shutdown skips recovery', () => {
   // The previous run never shut down cleanly.
   const { progress, gate } = start(true);
   expect(progress.replicaState.isRecovering).toBe(true);
-  gate.onRepaired('b', true);
+  repair(gate, 'b');
   gate.onCleanShutdown();
   const next = start(true);
   expect(next.progress.replicaState.isRecovering).toBe(true);
-  for (const id of ['b', 'c']) next.gate.onRepaired(id, true);
+  repair(next.gate, 'bc');
   expect(next.progress.replicaState.isRecovering).toBe(false);
   next.gate.onCleanShutdown();
   expect(next.hasMarker()).toBe(false);
@@ -65,7 +79,7 @@ test('with acks after fsync, a kill only resumes an unfinished recovery', () => 
   expect(first.hasMarker()).toBe(true);
   const next = start(false);
   expect(next.progress.replicaState.isRecovering).toBe(true);
-  for (const id of ['b', 'c']) next.gate.onRepaired(id, true);
+  repair(next.gate, 'bc');
   expect([next.progress.replicaState.isRecovering, next.hasMarker()]).toEqual([false, false]);
 });
 
@@ -74,7 +88,7 @@ test('a kill after fsync was relaxed at run time is an unclean shutdown', () => 
   gate.allowAcksBeforeSync();
   expect(hasMarker()).toBe(true);
   gate.beginRecovery();
-  for (const id of ['b', 'c']) gate.onRepaired(id, true);
+  repair(gate, 'bc');
   expect(start(false).progress.replicaState.isRecovering).toBe(true);
 });
 
@@ -82,7 +96,7 @@ test('joining another cluster restarts recovery, even with the same peers', () =
   const { view, progress, gate, repairAll } = start(false);
   gate.beginRecovery();
   view.setTopology({ ...firstTopology(MEMBERS), version: 2 });
-  for (const id of ['b', 'c']) gate.onRepaired(id, true);
+  repair(gate, 'bc');
   repairAll.mockClear();
   gate.beginRecovery();
   view.setTopology({ ...firstTopology(MEMBERS), cluster: 'ab'.repeat(8), version: 7 });
@@ -102,7 +116,7 @@ test.each([true, false])(
     if (streamedAgain) gate.onMigrationStreamed();
     view.setTopology(applyChange(migrating, { kind: 'commit', version: migrating.version }));
     expect(progress.replicaState.isRecovering).toBe(!streamedAgain);
-    for (const id of ['b', 'c']) gate.onRepaired(id, true);
+    repair(gate, 'bc');
     expect(progress.replicaState.isRecovering).toBe(false);
   },
 );

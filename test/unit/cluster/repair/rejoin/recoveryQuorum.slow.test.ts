@@ -1,11 +1,25 @@
 /** Recovery must not end while a read quorum could still miss an acknowledged write. */
 import { describe, expect, test } from 'vitest';
 import { type Random, seededRandom } from '../../../../../src/base/random.js';
-import { RecoveryQuorum } from '../../../../../src/cluster/repair/rejoin/recoveryQuorum.js';
+import { hasRecovered } from '../../../../../src/cluster/repair/rejoin/recoveryQuorum.js';
+import { RepairRecord } from '../../../../../src/cluster/repair/rejoin/repairRecord.js';
 import { seed } from '../../../../support/seed.js';
 
 const ALL = ['a', 'b', 'c', 'd', 'e', 'f', 'g'];
-const NONE_GONE = (): boolean => false;
+
+function repair(record: RepairRecord, ids: string, isHealthy: boolean): void {
+  for (const id of ids) record.add(id, { beganMs: 0, hasAll: true, wasPeerRecovering: !isHealthy });
+}
+
+function isComplete(
+  record: RepairRecord,
+  self: string,
+  groups: readonly (readonly string[])[],
+  gone = '',
+): boolean {
+  const gradeOf = (id: string) => record.gradeSince(id, 0);
+  return hasRecovered({ self, groups, gradeOf, isGone: (id) => gone.includes(id) });
+}
 
 function isCompleteAfter(
   group: readonly string[],
@@ -13,10 +27,10 @@ function isCompleteAfter(
   recovering = '',
   gone = '',
 ): boolean {
-  const recovery = new RecoveryQuorum();
-  for (const id of healthy) recovery.onRepaired(id, true);
-  for (const id of recovering) recovery.onRepaired(id, false);
-  return recovery.isComplete('a', [group], (id) => gone.includes(id));
+  const recovery = new RepairRecord();
+  repair(recovery, healthy, true);
+  repair(recovery, recovering, false);
+  return isComplete(recovery, 'a', [group], gone);
 }
 
 describe('recovery after data loss', () => {
@@ -41,15 +55,15 @@ describe('recovery after data loss', () => {
   );
 
   test('completes only when every owner group is recovered', () => {
-    const recovery = new RecoveryQuorum();
-    for (const id of 'bc') recovery.onRepaired(id, true);
+    const recovery = new RepairRecord();
+    repair(recovery, 'bc', true);
     const groups = [
       ['a', 'b', 'c'],
       ['b', 'a', 'd'],
     ];
-    expect(recovery.isComplete('a', groups, NONE_GONE)).toBe(false);
-    recovery.onRepaired('d', true);
-    expect(recovery.isComplete('a', groups, NONE_GONE)).toBe(true);
+    expect(isComplete(recovery, 'a', groups)).toBe(false);
+    repair(recovery, 'd', true);
+    expect(isComplete(recovery, 'a', groups)).toBe(true);
   });
 });
 
@@ -58,7 +72,7 @@ class Owners {
   readonly #random: Random;
   readonly #ids: readonly string[];
   readonly #has = new Map<string, Set<number>>();
-  readonly #recovering = new Map<string, RecoveryQuorum>();
+  readonly #recovering = new Map<string, RepairRecord>();
   readonly #acknowledged: number[] = [];
 
   constructor(random: Random) {
@@ -94,7 +108,7 @@ class Owners {
     const lost = new Set([...this.#recovering.keys(), id]).size;
     if (this.#ids.length - lost < this.#majority) return;
     this.#has.set(id, new Set());
-    this.#recovering.set(id, new RecoveryQuorum());
+    this.#recovering.set(id, new RepairRecord());
   }
 
   repair(): void {
@@ -102,8 +116,9 @@ class Owners {
     const recovery = this.#recovering.get(id ?? '');
     if (id === undefined || other === undefined) return;
     for (const writeId of this.#setOf(other)) this.#setOf(id).add(writeId);
-    recovery?.onRepaired(other, !this.#recovering.has(other));
-    if (recovery?.isComplete(id, [this.#ids], NONE_GONE) === true) this.#recovering.delete(id);
+    if (recovery === undefined) return;
+    repair(recovery, other, !this.#recovering.has(other));
+    if (isComplete(recovery, id, [this.#ids])) this.#recovering.delete(id);
   }
 
   /** Asserts that every majority of healthy owners includes each acknowledged write. */
