@@ -8,9 +8,10 @@ import { databaseOf } from "../base/database";
 import {
   FLAG_IF_PRESENT, FLAG_VERSION, OP_INCR, OP_SET, OP_TOUCH, TYPE_SIBLINGS,
 } from "../base/wire";
-import { itemExpiryMs } from "../memory/item";
+import { itemExpiryMs, itemKeyAt, itemKeyLength, itemVersion } from "../memory/item";
 import { TOMBSTONE_GRACE_MS, isLease, isTombstone, isWithheld } from "../memory/itemStatus";
 import { nowMs } from "../memory/version";
+import { evictionWatermark } from "../table/evictionWatermark";
 import { isIncomplete } from "../table/incompleteDatabases";
 import { removeKey } from "./delete";
 import { has, keyAt, keyLength, kind } from "./request";
@@ -22,7 +23,10 @@ const SHORT_LIFE_MS: u64 = TOMBSTONE_GRACE_MS / 24;
 /** After `lookUp` in an incomplete database: whether the key is absent, with no record of that. */
 export function mayHideValue(): bool {
   if (present == 0 || isWithheld(present)) return true;
-  return isTombstone(present) && !isLease(present) && itemExpiryMs(present) < nowMs + SHORT_LIFE_MS;
+  if (!isTombstone(present) || isLease(present)) return false;
+  // A tombstone may have been merged after the eviction of a later value.
+  const watermark = evictionWatermark(0, itemKeyAt(present), itemKeyLength(present));
+  return itemVersion(present) < watermark || itemExpiryMs(present) < nowMs + SHORT_LIFE_MS;
 }
 
 /**

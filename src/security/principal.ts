@@ -15,7 +15,7 @@ const ALL_COMMANDS = Object.values(PERMISSION).reduce((mask, bit) => mask | bit,
 /** Tells the core that merged records came from a replica and must not be replicated again. */
 const FROM_REPLICA = 1 << 9;
 /** Tells the core that merged records may be older than what it has evicted. */
-const FROM_REMOTE = 1 << 10;
+const FROM_STREAM = 1 << 10;
 
 /** A connection before its handshake. */
 export const UNAUTHENTICATED: Principal = { kind: 'client', permissions: 0 };
@@ -24,12 +24,18 @@ export const CLIENT: Principal = { kind: 'client', permissions: ALL_COMMANDS & ~
 /** A backup or a restore, which may read and write the versions and authors of items. */
 export const BACKUP: Principal = { kind: 'client', permissions: ALL_COMMANDS };
 export const PEER: Principal = { kind: 'peer', permissions: ALL_COMMANDS | FROM_REPLICA };
-/** The replication stream of a remote cluster's node, whose client name has the prefix. */
-export const REMOTE_STREAM: Principal = { ...PEER, permissions: PEER.permissions | FROM_REMOTE };
-export const REMOTE_STREAM_PREFIX = 'stream of ';
+/** The replication stream of a peer or of a remote cluster's node, whose writes may be late. */
+export const STREAM: Principal = { ...PEER, permissions: PEER.permissions | FROM_STREAM };
 /** This node acting as one of a key's replicas, in quorum reads, repair and cleanup. */
 export const LOCAL_REPLICA: Principal = { kind: 'node', permissions: PEER.permissions };
 /** This node storing siblings. Unlike those of a replica, its merges are replicated. */
 export const LOCAL_WRITER: Principal = { kind: 'node', permissions: ALL_COMMANDS };
 /** This node moving values between memory and the disk tier. */
 export const TIER: Principal = { kind: 'node', permissions: ALL_COMMANDS };
+
+/** Ends the client name of a link that is a `STREAM`. */
+export const STREAM_SUFFIX = ' stream';
+
+export function principalOfPeer(clientName: string): Principal {
+  return clientName.endsWith(STREAM_SUFFIX) ? STREAM : PEER;
+}

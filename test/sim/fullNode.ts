@@ -39,7 +39,7 @@ import { RequestReader } from '../../src/protocol/requestReader.js';
 import { ResponseReader } from '../../src/protocol/responseReader.js';
 import { STATUS } from '../../src/protocol/status.js';
 import { RedisCallRunner, type RunnerQueue } from '../../src/redis/calls/callRunner.js';
-import { CLIENT, PEER, type Principal } from '../../src/security/principal.js';
+import { CLIENT, type Principal, principalOfPeer } from '../../src/security/principal.js';
 import { ServerThread } from '../../src/server/serverThread.js';
 import type { StoreLane } from '../../src/store/lane.js';
 import type { Store } from '../../src/store/store.js';
@@ -245,7 +245,11 @@ export class FullNode implements Process {
     this.#cluster = this.#startCluster();
     this.#replicator.repairs.serve(this.#cluster.gossip.rpc);
     const { instanceId } = this.#cluster.metadata.self;
-    network.listen({ host, instanceId, accept: (respond) => this.#accept(PEER, respond) });
+    network.listen({
+      host,
+      instanceId,
+      accept: (respond, name) => this.#accept(principalOfPeer(name), respond),
+    });
   }
 
   #createThread(lane: StoreLane, view: ClusterView): ServerThread {

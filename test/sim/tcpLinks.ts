@@ -27,7 +27,7 @@ export interface AcceptedConnection {
 export interface PeerListener {
   readonly host: Host;
   readonly instanceId: string;
-  accept(respond: (responses: Uint8Array) => void): AcceptedConnection;
+  accept(respond: (responses: Uint8Array) => void, clientName: string): AcceptedConnection;
 }
 
 /** One direction of a connection: runs tasks on the receiver, in order and after a delay. */
@@ -181,9 +181,9 @@ class TcpLink implements Link {
       this.#extraDelayMs,
     );
     const responses = new Pipe(network.world, isBlocked(listener.host, this.host));
-    const accepted = listener.accept((bytes) =>
-      responses.send(() => this.#receive(connection, bytes), bytes.length),
-    );
+    const respond = (bytes: Uint8Array): void =>
+      responses.send(() => this.#receive(connection, bytes), bytes.length);
+    const accepted = listener.accept(respond, this.#deps.name);
     const connection = { listener, accepted, requests, responses };
     this.#connection = connection;
     const { runId } = listener.host;

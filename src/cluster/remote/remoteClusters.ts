@@ -7,7 +7,6 @@ import { parseRemoteKeys } from '../../config/remoteSettings.js';
 import { type Device, systemDevice } from '../../persistence/disk/device.js';
 import { writeBehindDevice } from '../../persistence/disk/writeBehind.js';
 import { watchFiles } from '../../security/fileWatch.js';
-import { REMOTE_STREAM_PREFIX } from '../../security/principal.js';
 import type { FeedReader } from '../../store/feedReader.js';
 import type { NodeContext } from '../replication/nodeContext.js';
 import { LinkKeyring } from '../transport/linkKeyring.js';
@@ -51,7 +50,7 @@ export class RemoteClusters {
       makeLink: deps.makeLink ?? createWebSocketLink,
       maxValueBytes,
       localName: cluster.cluster,
-      linkName: REMOTE_STREAM_PREFIX + cluster.cluster,
+      linkName: `peer of ${cluster.cluster}`,
       location:
         dataDir === undefined
           ? undefined

@@ -5,6 +5,7 @@
  */
 import type { Runtime } from '../../base/runtime.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
+import { STREAM_SUFFIX } from '../../security/principal.js';
 import type { Member } from '../../topology/topology.js';
 import type { PeerCredentials } from '../transport/peerCredentials.js';
 import type { Link, LinkFactory, PeerLinkDeps } from '../transport/peerLink.js';
@@ -74,6 +75,7 @@ export abstract class MemberStream {
     this.#link = options.makeLink({
       ...deps,
       ...options.link,
+      name: options.link.name + STREAM_SUFFIX,
       host: member.host,
       port: member.port,
       onUp: (send, run, maxFrameBytes) => this.onUp(send, run, maxFrameBytes),

@@ -36,13 +36,7 @@ import {
 } from '../../protocol/wire.js';
 import { type AccessControl, type Login, Refusal } from '../../security/accessControl.js';
 import { type Caller, ClientPrincipal } from '../../security/clientPrincipal.js';
-import {
-  CLIENT,
-  PEER,
-  type Principal,
-  REMOTE_STREAM,
-  REMOTE_STREAM_PREFIX,
-} from '../../security/principal.js';
+import { CLIENT, type Principal, principalOfPeer } from '../../security/principal.js';
 import type { ClusterView } from '../../topology/view.js';
 
 /** An admitted client, or the address of a node or of a client without access control. */
@@ -188,8 +182,10 @@ export class Handshake {
     const { id, valueAt, end } = reader;
     const hello = { id, name: new TextDecoder().decode(reader.key()) };
     const token = tokenOf(frame.subarray(valueAt, end));
-    const peer = hello.name.startsWith(REMOTE_STREAM_PREFIX) ? REMOTE_STREAM : PEER;
-    const login = hasKey || this.#peers.accepts(token) ? peer : this.#login(token, initiator);
+    const login =
+      hasKey || this.#peers.accepts(token)
+        ? principalOfPeer(hello.name)
+        : this.#login(token, initiator);
     if (!(login instanceof Promise)) return this.#finish(hello, login, frame.subarray(end), writer);
     const rest = frame.slice(end);
     const pending = login.then((result) => () => this.#finish(hello, result, rest, writer));

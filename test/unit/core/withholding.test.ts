@@ -1,8 +1,8 @@
-/** The core's part in keeping replaced values from returning between clusters. */
+/** The core's part in keeping replaced values from returning. */
 import { expect, test } from 'vitest';
 import { ALL_DATABASES, storedKey } from '../../../src/base/databases.js';
 import { firstVersionAt } from '../../../src/base/versionTime.js';
-import { REMOTE_STREAM } from '../../../src/security/principal.js';
+import { STREAM } from '../../../src/security/principal.js';
 import { describeBuilds, type Open } from '../../support/builds.js';
 import { MIB, type Rig } from '../../support/rig.js';
 import { FLAG, OP, STATUS } from '../../support/wire.js';
@@ -55,7 +55,7 @@ describeBuilds('a withheld item', (open) => {
   });
 });
 
-describeBuilds('a late write of a remote cluster', (open) => {
+describeBuilds('a late replicated write', (open) => {
   test('replaces an older value, but does not take the place of an evicted one', () => {
     const rig = openReplicated(open);
     const keys = ['{s}kept', '{s}gone', storedKey(1, Buffer.from('{s}job'))];
@@ -65,7 +65,7 @@ describeBuilds('a late write of a remote cluster', (open) => {
     for (const key of keys.slice(1)) rig.delete(key);
     rig.nowMs += 25 * 3_600_000;
     rig.lane.sweep(rig.nowMs, rig.lane.sweepLines());
-    rig.permissions = REMOTE_STREAM.permissions;
+    rig.permissions = STREAM.permissions;
     for (const key of keys) rig.call({ op: OP.MERGE, key, value: 'late', version });
     expect(keys.map((key) => rig.get(key))).toEqual(['late', undefined, 'late']);
     rig.call({ op: OP.MERGE, key: '{s}gone', value: 'new', version: firstVersionAt(rig.nowMs) });
