@@ -139,6 +139,8 @@ export const H_OBSERVED_VERSION: u32 = 336;
 /** Written by the host, a u64 and a flag: see `versionOfTouch`. */
 export const H_TAKEOVER_VERSION: u32 = 344;
 export const H_COUNTS_TOUCHES: u32 = 352;
+/** Written by the host, a u64: see `mayBeLate`. */
+export const H_UNDELIVERED_UNTIL: u32 = 360;
 export const H_OVERFLOW_BUMP: u32 = 384;
 /** `shrink.ts`: the obsolete overflow buckets, the entry being moved, the chains left to do. */
 export const H_OBSOLETE_OVERFLOWS: u32 = 392;

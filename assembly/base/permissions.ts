@@ -17,8 +17,10 @@ export const PERMISSIONS_ALL: u32 = (1 << COMMANDS) - 1;
 export const PERMISSIONS_CLIENT: u32 = PERMISSIONS_ALL & ~(1 << COMMAND_MERGE);
 /** Marks a peer: its merges are not replicated again and may not carry a disk location. */
 export const PERMISSION_PEER: u32 = 1 << 9;
-/** Marks the stream of a remote cluster, whose writes may arrive hours late. */
-export const PERMISSION_REMOTE: u32 = 1 << 10;
+/** Marks a replication stream, whose writes may arrive hours late. */
+export const PERMISSION_STREAM: u32 = 1 << 10;
+/** Marks the other links of a remote cluster, which bring copies of its hot keys. */
+export const PERMISSION_REMOTE: u32 = 1 << 11;
 export const PERMISSIONS_PEER: u32 = PERMISSIONS_ALL | PERMISSION_PEER;
 
 /**

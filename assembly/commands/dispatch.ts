@@ -7,8 +7,7 @@ import { CLEAR_TARGETS, databaseOf } from "../base/database";
 import { tierMinBytes } from "../base/layout";
 import {
   COMMAND_CLEAR, COMMAND_DELETE, COMMAND_GET, COMMAND_INCR, COMMAND_MERGE, COMMAND_NONE,
-  COMMAND_PING, COMMAND_SCAN, COMMAND_SET, COMMAND_TOUCH, PERMISSION_PEER, PERMISSION_REMOTE,
-  authorize,
+  COMMAND_PING, COMMAND_SCAN, COMMAND_SET, COMMAND_TOUCH, PERMISSION_PEER, authorize,
 } from "../base/permissions";
 import { isReadOnlyDatabase, readOnlyDatabases, readOnlyStatus } from "../base/readOnly";
 import {
@@ -37,7 +36,7 @@ import { remove } from "./delete";
 import { get, offer, readNotice } from "./get";
 import { incr } from "./incr";
 import { fill, lease } from "./lease";
-import { merge, mergeRemote } from "./merge";
+import { mayBeLate, merge, mergeLate } from "./merge";
 import { mayMiss, removeIfMissed } from "./missedWrite";
 import { ping } from "./ping";
 import { purge, purgeBeforeMerge } from "./purge";
@@ -216,7 +215,7 @@ function runRecord(op: u32, hash: u64, permissions: u32): u32 {
   const isFeedFull = op == OP_MERGE && !purgeBeforeMerge(hash);
   if (op != OP_PURGE) setOrigin(permissions & PERMISSION_PEER);
   const outcome = isFeedFull ? DEFERRED : op != OP_MERGE ? (op == OP_PURGE ? purge(hash) : clear())
-    : permissions & PERMISSION_REMOTE ? mergeRemote(hash) : merge(hash);
+    : mayBeLate(permissions) ? mergeLate(hash) : merge(hash);
   setOrigin(0);
   return outcome;
 }

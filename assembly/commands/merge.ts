@@ -8,7 +8,8 @@
  */
 import { COUNTER_MERGE_ERROR, COUNTER_MERGE_MISS, COUNTER_MERGE_OK } from "../base/counters";
 import { databaseOf } from "../base/database";
-import { tierMinBytes } from "../base/layout";
+import { H_UNDELIVERED_UNTIL, tierMinBytes } from "../base/layout";
+import { PERMISSION_REMOTE, PERMISSION_STREAM } from "../base/permissions";
 import {
   FLAG_BASE, FLAG_CURSOR, FLAG_DIGEST, FLAG_EDIT_RECORD, FLAG_LOCATION, FLAG_NO_VALUE, FLAG_RANK,
   FLAG_TOMBSTONE, FLAG_VERSION, STATUS_BAD_REQUEST, STATUS_EXISTS, STATUS_OK,
@@ -87,12 +88,21 @@ export function merge(hash: u64): u32 {
 }
 
 /**
- * Applies a record from the stream of a remote cluster. If the key is absent, a later write may
- * have been evicted, and a late write or a renewal would bring back the value that it replaced. So
- * as in a resync, a value enters only above the eviction watermark. The log may still have an older
- * value, which must not return after a restart.
+ * Whether the sender of a record may not know of a write that this node has had. A remote cluster
+ * that copies a hot key knows of all, unless this node has lately had writes on their way to it.
  */
-export function mergeRemote(hash: u64): u32 {
+@inline
+export function mayBeLate(permissions: u32): bool {
+  if (permissions & PERMISSION_STREAM) return true;
+  return (permissions & PERMISSION_REMOTE) != 0 && nowMs < atomic.load<u64>(H_UNDELIVERED_UNTIL);
+}
+
+/**
+ * Applies a record that `mayBeLate`. If the key is absent, a later write may have been evicted, and
+ * a hint or a renewal would bring back the value that it replaced. So as in a repair, a value
+ * enters only above the eviction watermark. An older one in the log must not return either.
+ */
+export function mergeLate(hash: u64): u32 {
   const version = field(FLAG_VERSION);
   if (version == 0 || version > evictionWatermark(hash, keyAt, keyLength)) return merge(hash);
   if (has(FLAG_TOMBSTONE) || isDurable(databaseOf(keyAt, keyLength))) return merge(hash);

@@ -16,6 +16,7 @@ const ALL_COMMANDS = Object.values(PERMISSION).reduce((mask, bit) => mask | bit,
 const FROM_REPLICA = 1 << 9;
 /** Tells the core that merged records may be older than what it has evicted. */
 const FROM_STREAM = 1 << 10;
+const FROM_REMOTE = 1 << 11;
 
 /** A connection before its handshake. */
 export const UNAUTHENTICATED: Principal = { kind: 'client', permissions: 0 };
@@ -26,6 +27,8 @@ export const BACKUP: Principal = { kind: 'client', permissions: ALL_COMMANDS };
 export const PEER: Principal = { kind: 'peer', permissions: ALL_COMMANDS | FROM_REPLICA };
 /** The replication stream of a peer or of a remote cluster's node, whose writes may be late. */
 export const STREAM: Principal = { ...PEER, permissions: PEER.permissions | FROM_STREAM };
+/** Any other link of a remote cluster's node. */
+export const REMOTE: Principal = { ...PEER, permissions: PEER.permissions | FROM_REMOTE };
 /** This node acting as one of a key's replicas, in quorum reads, repair and cleanup. */
 export const LOCAL_REPLICA: Principal = { kind: 'node', permissions: PEER.permissions };
 /** This node storing siblings. Unlike those of a replica, its merges are replicated. */
@@ -37,5 +40,6 @@ export const TIER: Principal = { kind: 'node', permissions: ALL_COMMANDS };
 export const STREAM_SUFFIX = ' stream';
 
 export function principalOfPeer(clientName: string): Principal {
-  return clientName.endsWith(STREAM_SUFFIX) ? STREAM : PEER;
+  if (clientName.endsWith(STREAM_SUFFIX)) return STREAM;
+  return clientName.startsWith('peer of ') ? REMOTE : PEER;
 }

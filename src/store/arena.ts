@@ -398,6 +398,11 @@ export class Arena {
     return Number(Atomics.load(this.#longWord('H_WITHHELD_END'), 0));
   }
 
+  /** See `Store.distrustRemoteCopies`. */
+  distrustRemoteCopies(untilMs: number): void {
+    this.#raise(this.constant('H_UNDELIVERED_UNTIL') / 8, BigInt(untilMs));
+  }
+
   /** See `Store.setTakeoverVersion`. */
   setTakeoverVersion(version: bigint): void {
     this.#raise(this.constant('H_TAKEOVER_VERSION') / 8, version);

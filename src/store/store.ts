@@ -313,6 +313,11 @@ export class Store {
     return this.#first.withheldUntilMs;
   }
 
+  /** Until that Unix time, the eviction watermark also applies to a remote cluster's hot keys. */
+  distrustRemoteCopies(untilMs: number): void {
+    for (const arena of this.arenas) arena.distrustRemoteCopies(untilMs);
+  }
+
   /** Lets touches in durable databases pass only this version, instead of following the clock. */
   setTakeoverVersion(version: bigint): void {
     for (const arena of this.arenas) arena.setTakeoverVersion(version);

@@ -38,7 +38,9 @@ export interface RemoteClusterDeps
   /** The name of the local cluster. */
   readonly localName: string;
   readonly progress: Pick<ReplicationProgress, 'maxVersionLeadMs' | 'requestTick' | 'replicaState'>;
-  readonly store: ResyncDeps['store'] & GapsDeps['store'] & Pick<Store, 'highestEvictedVersion'>;
+  readonly store: ResyncDeps['store'] &
+    GapsDeps['store'] &
+    Pick<Store, 'highestEvictedVersion' | 'distrustRemoteCopies'>;
   readonly onRemoteTopology?: () => void;
   /** The memory for queued writes, over all members. */
   readonly queueBytes: number;
@@ -67,6 +69,9 @@ export interface RemoteReport {
 const REJECTION_LOG_INTERVAL_MS = 60_000;
 /** The last writes before a crash are the newest, so a resync within this time still finds them. */
 const CRASH_RESYNC_MS = 10_000;
+/** A link that holds a copy back for longer is dropped. */
+const COPY_TRANSIT_MS = 7_000;
+const DISTRUST_STEP_MS = 1_000;
 
 /** Uses the client address, because a remote member's peer address may be unreachable from here. */
 function withClientAddress(member: Member): Member {
@@ -98,6 +103,7 @@ export class RemoteCluster {
   #rejectedWrites = 0;
   #rejectionLoggedMs = Number.NEGATIVE_INFINITY;
   #wasSeparated = false;
+  #distrustedUntilMs = 0;
   /** The peers that may hold a backlog for the remote cluster. */
   #writers: readonly string[] = [];
   /** After a crash, the monotonic time by which the members have to be connected. */
@@ -302,6 +308,7 @@ export class RemoteCluster {
    * Queues the feed's current record, a local write, for its remote owners. `nowMs` is Unix time.
    */
   put(feed: FeedReader, nowMs: number): void {
+    this.#distrustCopies(nowMs);
     if (this.#members.size === 0) {
       this.#behindSinceMs ??= this.#deps.clock.monotonicMs();
       this.#backlog.putUnrouted(feed, nowMs);
@@ -309,6 +316,16 @@ export class RemoteCluster {
     }
     this.#sentWrites++;
     for (const owner of this.#ownersOf(feed)) owner.put(feed, nowMs);
+  }
+
+  /**
+   * The remote cluster sends copies of its hot keys. One that it reads before it has a write of
+   * this node could replace that write, once evicted. A standby writes nothing, and takes all.
+   */
+  #distrustCopies(nowMs: number): void {
+    if (nowMs + COPY_TRANSIT_MS < this.#distrustedUntilMs) return;
+    this.#distrustedUntilMs = Math.floor(nowMs) + COPY_TRANSIT_MS + DISTRUST_STEP_MS;
+    this.#deps.store.distrustRemoteCopies(this.#distrustedUntilMs);
   }
 
   #ownersOf(feed: FeedReader): readonly RemoteMember[] {
@@ -341,6 +358,7 @@ export class RemoteCluster {
     const { view } = this.#deps;
     for (const [id, member] of this.#members) {
       member.tick(nowMs);
+      if (member.lagMs(nowMs) > 0) this.#distrustCopies(this.#deps.clock.nowMs());
       if (resyncRequests & member.resyncBit) this.#resync.schedule(id, true);
       this.#closeGapIfDone(id, member);
     }

@@ -14,7 +14,6 @@ import type { Forwarder } from '../../cluster/transport/forwarder.js';
 import type { RecordCursor } from '../../persistence/format/record.js';
 import { RequestReader } from '../../protocol/requestReader.js';
 import { STATUS } from '../../protocol/status.js';
-import { OP_PURGE } from '../../protocol/wire.js';
 import type { Member } from '../../topology/topology.js';
 import { hasFeature } from '../../topology/versions.js';
 
@@ -68,8 +67,9 @@ function send(
  * Takes a frame of merges and their purges, and passes those for this node's own keys to `submit`,
  * if there are any. Calls `respond` once for each of the others, asynchronously.
  *
- * A purge is not replicated, and an owner without it would delete the key again when it restarts.
- * So the other owners of an own key get the purge and its merge before this node replicates that.
+ * The other owners of an own key get its requests first. A purge is not replicated, and an owner
+ * without it would delete the key again when it restarts. And replication would bring an old
+ * version only above an owner's eviction watermark. In a durable database, neither applies.
  */
 export function forwardMerges(
   deps: MergeForwardingDeps,
@@ -88,21 +88,19 @@ export function forwardMerges(
     if (transient === undefined) submit(Buffer.concat([...own.values()]));
     else for (const id of own.keys()) respond(id, transient);
   };
-  let followsPurge = false;
   for (const reader = new RequestReader(frame); reader.next(); ) {
-    const { id, at, end, opcode } = reader;
+    const { id, at, end } = reader;
     const request = frame.subarray(at, end);
     const key = reader.key();
     const others = () => view.route(key).filter((it) => it.id !== view.self && canReach(deps, it));
     if (view.owns(key)) {
       own.set(id, request);
-      const owners = followsPurge || opcode === OP_PURGE ? others() : [];
+      const owners = view.isDurable(key) ? [] : others();
       if (owners.length > 0) {
         awaited++;
         send(deps, owners, request, fence, onSent);
       }
     } else send(deps, others(), request, fence, (status) => respond(id, status));
-    followsPurge = opcode === OP_PURGE;
   }
   onSent(STATUS.OK);
 }

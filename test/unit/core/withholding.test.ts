@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { ALL_DATABASES, storedKey } from '../../../src/base/databases.js';
 import { firstVersionAt } from '../../../src/base/versionTime.js';
-import { STREAM } from '../../../src/security/principal.js';
+import { REMOTE, STREAM } from '../../../src/security/principal.js';
 import { describeBuilds, type Open } from '../../support/builds.js';
 import { MIB, type Rig } from '../../support/rig.js';
 import { FLAG, OP, STATUS } from '../../support/wire.js';
@@ -70,5 +70,22 @@ describeBuilds('a late replicated write', (open) => {
     expect(keys.map((key) => rig.get(key))).toEqual(['late', undefined, 'late']);
     rig.call({ op: OP.MERGE, key: '{s}gone', value: 'new', version: firstVersionAt(rig.nowMs) });
     expect(rig.get('{s}gone')).toBe('new');
+  });
+});
+
+describeBuilds('the copy of a remote cluster’s hot key', (open) => {
+  test('passes the eviction watermark, unless this node has lately written', () => {
+    const rig = openReplicated(open);
+    const version = firstVersionAt(rig.nowMs - 1);
+    rig.delete('key');
+    rig.nowMs += 25 * 3_600_000;
+    rig.lane.sweep(rig.nowMs, rig.lane.sweepLines());
+    rig.permissions = REMOTE.permissions;
+    rig.store.distrustRemoteCopies(rig.nowMs + 1);
+    for (const expected of [undefined, 'hot']) {
+      rig.call({ op: OP.MERGE, key: 'key', value: 'hot', version });
+      expect(rig.get('key')).toBe(expected);
+      rig.nowMs++;
+    }
   });
 });

@@ -44,6 +44,7 @@ const STORE = {
   hasEvicted: false,
   highestVersion: 0n,
   highestEvictedVersion: 0n,
+  distrustRemoteCopies: ignore,
 };
 
 /** A link whose other end is the test. */

@@ -160,6 +160,7 @@ function setUp() {
     hasEvicted: false,
     highestVersion: 0n,
     highestEvictedVersion: 0n,
+    distrustRemoteCopies: ignore,
   };
   const warnings: object[] = [];
   view.identify('a');
