@@ -1,8 +1,10 @@
 /** One thread's connection to a peer for its own writes, and the frame that it is filling. */
+
 import type { Runtime } from '../../base/runtime.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { ID_AT } from '../../protocol/wire.js';
+import { STREAM_SUFFIX } from '../../security/principal.js';
 import type { Member } from '../../topology/topology.js';
 import type { ClusterView } from '../../topology/view.js';
 import type { PeerCredentials } from '../transport/peerCredentials.js';
@@ -41,7 +43,7 @@ export class DirectLink {
       ...deps,
       host,
       port,
-      name: `peer ${view.self}`,
+      name: `peer ${view.self}${STREAM_SUFFIX}`,
       expected: () => view.memberOf(id),
       isPeerBusy: () => progress.isBusy(id, view.self),
       onUp: (send, _, maxFrameBytes = Number.POSITIVE_INFINITY) => {
