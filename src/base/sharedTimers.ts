@@ -46,7 +46,7 @@ class SharedTimer implements Timer {
 export class SharedTimers implements Timers {
   readonly #clock: Clock;
   readonly #timers: Timers;
-  /** By delay, the head of a list. Timers of one delay are due in the order in which they were started. */
+  /** By delay, the head of a list. Its timers are due in the order in which they were started. */
   readonly #queues = new Map<number, SharedTimer>();
   #timer: Timer | undefined;
   #armedForMs = Number.POSITIVE_INFINITY;

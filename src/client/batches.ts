@@ -18,7 +18,7 @@ import type { View } from './view.js';
 
 /** Tagged entries that are read at once. With 255 tags each, they fit the default call queue. */
 const TAGGED_SLICE = 1000;
-/** Checking a value costs as much as encoding it. Beyond this, they are encoded as they are sent. */
+/** Checking a value costs as much as encoding it. Beyond this, each is encoded when it is sent. */
 const MAX_PACKED_BYTES = 1024 * 1024;
 
 type Name = Parameters<View['key']>[0];

@@ -116,7 +116,7 @@ export function keysOf({ opcode, key, value }: Request): readonly Key[] | undefi
   return key === undefined ? [] : [key];
 }
 
-/** Like a spread, which would give each policy a hidden class of its own and slow down all calls. */
+/** Like a spread, but all policies keep one hidden class. Many would slow down every call. */
 export function changePolicy(policy: CallPolicy, changes: Partial<CallPolicy>): CallPolicy {
   return {
     level: changes.level ?? policy.level,

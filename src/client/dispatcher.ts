@@ -46,9 +46,9 @@ const FIRST_CONTROL_ID = 0xffff_ff00;
 
 /**
  * A node with nothing to do gets this many requests before the tick ends, so that it works on them
- * while the application makes its next calls. For fewer, the extra frame costs more than it saves.
+ * while the application makes its next calls. For fewer, the extra frame costs too much CPU time.
  */
-const EARLY_FRAME_REQUESTS = 32;
+const EARLY_FRAME_REQUESTS = 128;
 
 /** The connection to one node, with its queued and in-flight calls. */
 export class Dispatcher implements RequestSink, ConnectionOwner {

@@ -8,7 +8,7 @@ import type { FrameWriter } from '../protocol/frameWriter.js';
 import { newRequest, type Request } from '../protocol/request.js';
 import { checkKey } from '../protocol/requestBuilders.js';
 import { NOT_WATCHING, writeCallHead } from '../protocol/resp/call.js';
-import { ARRAY, BULK, endLine, writeHeader } from '../protocol/resp/command.js';
+import { ARRAY, BULK, CRLF, endLine, writeHeader } from '../protocol/resp/command.js';
 import { encodeInSlab } from '../protocol/slab.js';
 import { readText } from '../protocol/text.js';
 import { OP_CALL } from '../protocol/wire.js';
@@ -123,7 +123,8 @@ export function parseCall(command: string, rest: readonly unknown[]): ParsedCall
     typeof last === 'object' && Object.prototype.toString.call(last) === '[object Object]';
   const options = hasOptions ? (last as CommandOptions) : undefined;
   checkOptions(options, OPTIONS);
-  const words = [command, ...(hasOptions ? rest.slice(0, -1) : rest)].map(wordOf);
+  const words = [wordOf(command)];
+  for (let n = 0; n < rest.length - Number(hasOptions); n++) words.push(wordOf(rest[n]));
   const name = textOf(words[0]).toLowerCase();
   const at = firstKeyAt(name, words);
   // A script may declare empty keys that it does not use.
@@ -136,8 +137,28 @@ export function parseCall(command: string, rest: readonly unknown[]): ParsedCall
 
 const HEAD = { version: 3, watched: NOT_WATCHING } as const;
 const LENGTH_BYTES = 4;
+const SHORT_WORD = 32;
+
+/** Most words are names, keys and numbers. Returns false, having appended nothing, for others. */
+function writeShortAscii(writer: FrameWriter, word: string): boolean {
+  const { length } = word;
+  if (length > SHORT_WORD) return false;
+  const start = writer.at;
+  const at = writeHeader(writer, BULK, length, length + 2);
+  const { bytes } = writer;
+  let allBits = 0;
+  for (let n = 0; n < length; n++) {
+    const unit = word.charCodeAt(n);
+    allBits |= unit;
+    bytes[at + n] = unit;
+  }
+  writer.view.setUint16(at + length, CRLF);
+  if (allBits > 0x7f) writer.truncate(start);
+  return allBits <= 0x7f;
+}
 
 function writeWord(writer: FrameWriter, word: Key): void {
+  if (typeof word === 'string' && writeShortAscii(writer, word)) return;
   const headerAt = writer.at;
   const dataAt = writeHeader(writer, BULK, word.length);
   writer.data(word);

@@ -174,7 +174,8 @@ export class StrongClient<V = unknown> {
       const build = (): Request => strongScanRequest(kind, options ?? {}, cursor);
       const page = await this.#call(build, readStrongPage, options, true);
       cursor = page.cursor;
-      yield* page.entries.map(convert);
+      // `yield*` would take three promises for each.
+      for (const entry of page.entries) yield convert(entry);
     } while (cursor !== 0n);
   }
 

@@ -479,11 +479,13 @@ function encode(value: unknown, codec: Codec): Encoded | undefined {
 }
 
 /** Resolves to undefined if the call fails, but rethrows a refusal. */
-async function ignoreOutage<T>(call: Promise<T>): Promise<{ response: T } | undefined> {
-  try {
-    return { response: await call };
-  } catch (error) {
-    if (error instanceof OrlopError && REFUSALS.has(error.code)) throw error;
-    return undefined;
-  }
+function ignoreOutage<T>(call: Promise<T>): Promise<{ response: T } | undefined> {
+  return call.then(asResponse, rethrowRefusal);
+}
+
+const asResponse = <T>(response: T): { response: T } => ({ response });
+
+function rethrowRefusal(error: unknown): undefined {
+  if (error instanceof OrlopError && REFUSALS.has(error.code)) throw error;
+  return undefined;
 }

@@ -180,14 +180,15 @@ class WaitDeadline {
  * Asks until there is a value or the lease is granted. `held`: `MAX_HOLDERS` stored no value, or
  * the monotonic time `deadlineMs` has passed. `first` is the result of the first request.
  */
-export async function awaitLease<T>(
+export function awaitLease<T>(
   deps: LeaseDeps,
   lease: LeaseRequest<T>,
   deadlineMs = Number.POSITIVE_INFINITY,
   first = tryLease(deps, lease),
 ): Promise<LeaseResult<T>> {
-  const result = await first;
-  return result.kind === 'held' ? waitForHolder(deps, lease, deadlineMs, result) : result;
+  return first.then((result) =>
+    result.kind === 'held' ? waitForHolder(deps, lease, deadlineMs, result) : result,
+  );
 }
 
 async function waitForHolder<T>(

@@ -1,5 +1,5 @@
 /**
- * Decides whether a read asks for the key's lease at the same time, which saves a miss a round trip.
+ * Decides whether a read asks for the key's lease too, which saves a miss a round trip.
  * The lease cannot replace the read: it is a write, so only the master serves it, and neither the
  * eviction policy nor the hit ratio would see a hit. On a hit it is a wasted request, so it is sent
  * only while about one read in ten misses, or more.

@@ -50,6 +50,7 @@ export interface LoadPolicy {
 const DEFAULT_LEASE_MS = 10_000;
 const DEFAULT_HARD_TIMEOUT_MS = 60_000;
 const DEFAULT_RETRY_DELAY_MS = 5000;
+const NO_NAMES: readonly string[] = [];
 const NAMES = new Set([
   ...EXPIRY_OPTIONS,
   ...['leaseTime', 'staleWhileRevalidate', 'staleIfError', 'jitter', 'tags'],
@@ -57,6 +58,8 @@ const NAMES = new Set([
 ]);
 
 function durationMs(name: string, duration: number | string, minMs: number, maxMs: number): number {
+  if (Number.isInteger(duration) && (duration as number) >= minMs && (duration as number) <= maxMs)
+    return duration as number;
   let cause: unknown;
   try {
     const isValidType = typeof duration === 'number' || typeof duration === 'string';
@@ -93,7 +96,7 @@ export function loadPolicyOf(options: GetOrSetOptions): LoadPolicy {
     softTimeout === undefined ? Infinity : durationMs('softTimeout', softTimeout, 1, MAX_TIMER_MS);
   if (softTimeout !== undefined && staleMs === revalidateMs)
     throw new InvalidArgumentError('softTimeout needs a staleIfError above staleWhileRevalidate');
-  const tags = options.tags === undefined ? [] : checkTags(options.tags);
+  const tags = options.tags === undefined ? NO_NAMES : checkTags(options.tags);
   const call = { timeoutMs, level, retryWrites, nearCache, signal: undefined };
   return {
     call,

@@ -7,6 +7,7 @@
 import { clearTarget } from '../base/databases.js';
 import { parseDurationWithUnit } from '../base/durations.js';
 import { messageOf } from '../base/errors.js';
+import { memoize } from '../base/memoize.js';
 import type {
   ClearOptions,
   DelWithMetaOptions,
@@ -61,13 +62,13 @@ function throwInvalidTtl(ttl: unknown, reason: string): never {
   );
 }
 
-function parseTtlString(text: string): number {
+const parseTtlString = memoize((text: string): number => {
   try {
     return parseDurationWithUnit(text);
   } catch (error) {
     throw new InvalidArgumentError(messageOf(error), { cause: error });
   }
-}
+});
 
 /**
  * Converts a TTL to milliseconds, rounded up; undefined means no expiry. Throws

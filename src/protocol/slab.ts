@@ -9,7 +9,7 @@ const SLAB_BYTES = 32 * 1024;
 /** A slab with less room is not used again. */
 const MIN_FREE_BYTES = 1024;
 
-/** Undefined while it is in use, since `write` may run the application's code, or be interrupted. */
+/** Undefined while in use, since `write` may run the application's code, or be interrupted. */
 let spare: FrameWriter | undefined;
 
 /** Returns a view of the bytes that `write` appends. */

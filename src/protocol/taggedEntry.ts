@@ -39,7 +39,7 @@ const isTooLong = (name: string): boolean =>
 /** Returns a copy without duplicates. Throws `InvalidArgumentError`. */
 export function checkTags(tags: readonly string[], limit = MAX_TAGS): string[] {
   if (!Array.isArray(tags)) throw new InvalidArgumentError('tags must be an array of strings');
-  const names = [...new Set<string>(tags)];
+  const names = tags.length < 2 ? [...tags] : [...new Set<string>(tags)];
   if (names.length > limit) throw new InvalidArgumentError(`an entry has at most ${limit} tags`);
   for (const name of names) {
     if (typeof name !== 'string' || name === '' || isTooLong(name))

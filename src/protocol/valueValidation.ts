@@ -105,7 +105,7 @@ function checkJsonType(value: unknown): void {
   if (ArrayBuffer.isView(value) || NOT_IN_JSON.includes(tagOf(value))) refuse(tagOf(value));
 }
 
-/** Whether an object is an array or a record of this realm that nothing converts. Runs no getter. */
+/** Whether this is an array or a record of this realm that nothing converts. Runs no getter. */
 function isPlain(value: object): boolean {
   const prototype = Array.isArray(value) ? Array.prototype : Object.prototype;
   return Object.getPrototypeOf(value) === prototype && !('then' in value || 'toJSON' in value);

@@ -58,6 +58,6 @@ export class Sets<V = unknown, K = Key, In = V> {
     options?: CollectionOptions,
   ): AsyncGenerator<AsRead<T>, void> {
     for await (const page of pagesOf(this.#runner, 'SSCAN', key, options))
-      yield* page as AsRead<T>[];
+      for (const member of page) yield member as AsRead<T>;
   }
 }

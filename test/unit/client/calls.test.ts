@@ -54,11 +54,11 @@ describe('calls in one tick', () => {
     const env = new FakeEnvironment();
     const client = env.connectAndHandshake();
     for (let tick = 0; tick < 2; tick++) {
-      for (let i = 0; i < 100; i++) track(client.get('k'));
+      for (let i = 0; i < 200; i++) track(client.get('k'));
       await env.tick();
     }
     const counts = env.socket.frames.slice(1).map((frame) => requestsIn(frame).length);
-    expect(counts).toEqual([32, 68, 100]);
+    expect(counts).toEqual([128, 72, 200]);
   });
 });
 
