@@ -72,12 +72,18 @@ export class HandOver implements Stage {
       this.#records = records;
       const { wait, done } = this.#next;
       for (const sink of this.#deps.sinks) if (!sink.flush(done)) wait.sinks++;
-      if (wait.sinks > 0) {
-        this.#latest = wait;
-        this.#next = this.#createWait();
-      }
+      if (wait.sinks > 0) this.#beginWait();
     }
     return this.#latest === undefined;
+  }
+
+  /** A wait includes the earlier ones, because an answer does not know which write is its own. */
+  #beginWait(): void {
+    const { wait, done } = this.#next;
+    if (this.#latest !== undefined) wait.sinks++;
+    this.#latest?.callbacks.push(() => done(STATUS.OK));
+    this.#latest = wait;
+    this.#next = this.#createWait();
   }
 
   whenHandedOver(done: Confirm): void {

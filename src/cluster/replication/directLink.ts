@@ -21,8 +21,10 @@ export interface DirectLinkDeps extends Pick<Runtime, 'timers' | 'random'> {
   readonly onDown: () => void;
 }
 
-/** A frame is sent once it has this size, and its buffer keeps no more between turns. */
+/** A frame is sent once it has this size. */
 export const DIRECT_FRAME_BYTES = 256 * 1024;
+/** The buffers of a thread's links keep this much together between turns. */
+const KEPT_BYTES = 8 * DIRECT_FRAME_BYTES;
 /** A peer counts as slow while its socket has not taken this much. */
 const MAX_UNSENT_BYTES = 512 * 1024;
 
@@ -31,6 +33,7 @@ export class DirectLink {
   readonly frame = new FrameWriter();
   /** The writes in `frame`, behind its fence. */
   count = 0;
+  readonly #keptBytes: number;
   readonly #link: Link;
   #send: ((frame: Uint8Array) => void) | undefined;
   #maxFrameBytes = Number.POSITIVE_INFINITY;
@@ -39,6 +42,7 @@ export class DirectLink {
     const { view, progress, makeLink = createWebSocketLink } = deps;
     const { id, host, port } = member;
     this.member = member;
+    this.#keptBytes = KEPT_BYTES / Math.max(4, view.peers.length);
     this.#link = makeLink({
       ...deps,
       host,
@@ -78,7 +82,7 @@ export class DirectLink {
     const isSlow = (this.#link.unsentBytes ?? 0) > MAX_UNSENT_BYTES;
     const send = isSlow || frame.at > this.#maxFrameBytes ? undefined : this.#send;
     send?.(frame.frame());
-    frame.clear(2 * DIRECT_FRAME_BYTES);
+    frame.clear(this.#keptBytes);
     this.count = 0;
     return send !== undefined;
   }
