@@ -53,7 +53,7 @@ describe('no request fails', () => {
     const [master, other] = await fixture.roles();
     const { view, cluster } = fixture.cluster.node(other);
     for (const replicas of [3, 2]) {
-      await fixture.workload.work(300);
+      await fixture.workload.work(600);
       cluster.metadata.propose({ kind: 'setReplicas', replicas });
       await fixture.workload.work(200);
       expect(view.topology?.previous).toBeDefined();
