@@ -4,8 +4,8 @@
  *
  * The method is that of Active Directory against a USN rollback. A directory has a *stamp*, which
  * changes with each start, and then every few seconds while durable databases are written. A node
- * tells its peers only stamps that it has saved, and they save those too. So if a peer knows a stamp
- * that the directory does not, the directory has gone back in time.
+ * tells its peers only stamps that it has saved, and they save those too. So if a peer knows a
+ * stamp that the directory does not, the directory has gone back in time.
  *
  *   request    the receiver's stamp, as the sender has last seen it
  *   response   the same about the sender, and the receiver's current stamp

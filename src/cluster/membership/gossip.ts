@@ -267,7 +267,7 @@ export class Gossip {
     this.#appStateListeners.set(topic, listener);
   }
 
-  /** Registers the listener for a peer's value that differs from this node's of the same version. */
+  /** Sets the listener for a peer's value that differs from this node's of the same version. */
   onRivalState(topic: number, listener: AppStateListener): void {
     this.#rivalListeners.set(topic, listener);
   }

@@ -17,8 +17,8 @@
  * `boot` and `loss` tell a crash of the process, after which the kernel still has every write, from
  * the events that lose acknowledged ones. A release ignores the fields that it does not know.
  *
- * `birth` is the creation time of the manifest's own file. If that differs, the directory is a copy,
- * and may be older than the one that has acknowledged the node's last writes.
+ * `birth` is the creation time of the manifest's own file. If that differs, the directory is a
+ * copy, and may be older than the one that has acknowledged the node's last writes.
  */
 
 import { join } from 'node:path';
