@@ -53,7 +53,7 @@ function commandLine(): Command {
     .option('--setup <names...>', SETUP_NAMES.join(', '), oneOf('setups', SETUP_NAMES))
     .option('--side <names...>', SIDE_NAMES.join(', '), oneOf('sides', SIDE_NAMES))
     .option('--rounds <number>', 'rounds; the median is reported', positiveInteger, 3)
-    .option('--seconds <number>', 'measured time per round, row and side', positiveNumber, 0.05)
+    .option('--seconds <number>', 'measured time per round, row and side', positiveNumber, 0.04)
     .option('--etcd <path>', 'etcd binary (default: from conda-forge)')
     .option('--profile <dir>', 'write a CPU profile of each side, and skip the general warm-up');
 }
