@@ -1,0 +1,73 @@
+/** Forgetting is rare: a node drops keys only if hints were lost, and the others have evicted. */
+import { expect, it } from 'vitest';
+import { seededRandom } from '../../src/base/random.js';
+import { KIB, MIB } from '../../src/base/sizes.js';
+import { STATUS } from '../../src/protocol/status.js';
+import { QueueWorkload } from '../support/queue/queueWorkload.js';
+import type { Command } from '../support/queue/transactions.js';
+import { SimulatedQueueCluster } from './queueCluster.js';
+import { World } from './world.js';
+
+const CACHE = { database: 0, prefix: '', isDurable: false };
+const namesOf = (kind: string, length: number): string[] =>
+  Array.from({ length }, (_, n) => `{${n % 6}}${kind}${n}`);
+const KEYS = namesOf('key', 60);
+const PAGES = namesOf('page', 120);
+const PAGE = 'p'.repeat(15_000);
+
+/** n1 is stopped while pages evict the keys from the others. It has room for all of them. */
+async function countKeptKeys(hintBytes: number, restarted: readonly string[]): Promise<number> {
+  const world = new World(1);
+  for (let n = 0; n < 3; n++) world.addHost();
+  const cluster = new SimulatedQueueCluster(world, { 'max-value': '32kb', policy: 'lru' }, 0);
+  cluster.hintMemoryBytes = hintBytes;
+  const workload = new QueueWorkload(cluster, seededRandom(1), 'q');
+  const start = (id: string): Promise<void> => {
+    cluster.storeSize = { memoryBytes: (id === 'n1' ? 8 : 1.5) * MIB, segmentBytes: 32 * KIB };
+    return cluster.start(id);
+  };
+  const stop = async (id: string): Promise<void> => {
+    let reason: string | undefined = `${id} is stopping`;
+    void cluster.stop(id, 'SIGTERM').then(() => {
+      reason = undefined;
+    });
+    await workload.waitWhile(() => reason);
+  };
+  const send = async (command: Command): Promise<void> => {
+    cluster.call('n2', CACHE, [command], (reply) => expect(reply).toBe('OK'));
+    await cluster.sleep(10);
+  };
+  const settle = async (): Promise<void> => {
+    await workload.waitWhile(() => cluster.findInstability());
+    await cluster.sleep(5_000);
+  };
+  const countOn = (id: string): number =>
+    KEYS.filter((key) => cluster.node(id).peek(key).status === STATUS.OK).length;
+
+  for (const id of cluster.members) await start(id);
+  await settle();
+  for (const key of KEYS) await send(['SET', key, 'value']);
+  await settle();
+  await stop('n1');
+  for (const key of PAGES) await send(['SET', key, PAGE]);
+  await cluster.sleep(cluster.lagMs);
+  expect([countOn('n2'), countOn('n3')]).toEqual([0, 0]);
+  for (const id of restarted) await stop(id);
+  for (const id of [...restarted, 'n1']) await start(id);
+  await settle();
+  const kept = countOn('n1');
+  for (const host of world.hosts.values()) host.crash(false);
+  return kept;
+}
+
+it('a node that has missed no more than its hints hold keeps all its keys', async () => {
+  expect(await countKeptKeys(16 * MIB, [])).toBe(KEYS.length);
+});
+
+it('keeps them also if the nodes with its hints restart in order', async () => {
+  expect(await countKeptKeys(16 * MIB, ['n2', 'n3'])).toBe(KEYS.length);
+});
+
+it('a node that has missed more drops the keys that the others have evicted', async () => {
+  expect(await countKeptKeys(100 * KIB, [])).toBe(0);
+});
