@@ -5,7 +5,7 @@
  * the master (`topology/masters.ts`), and any owner may execute the others. No other owner stands
  * in for the master, because two nodes would update the key concurrently. Only if there is no live
  * master with a lease do reads and blind writes run on any owner, and the latter already when no
- * link reaches the master. Such a read uses an owner that is behind only on a node that is cut off.
+ * link reaches the master. They use an owner that is behind only on a node that is cut off.
  *
  * Primary-replica and chain: the request runs on a node with the required role. A write at the head
  * of a chain is acknowledged once every node down to the tail has it, whatever its consistency
@@ -103,8 +103,6 @@ function mayRunAnywhere(deps: MultiMasterDeps, request: MultiMasterRequest): boo
       !!request.bytes &&
       calls?.isBlind(request.bytes) === true
     );
-  // A node that has just started takes the members for down until it has heard of them.
-  if (progress.replicaState.isStarting && view.hasLostMaster(key)) return false;
   // The route table has no bytes, and asks only about native commands.
   return request.bytes ? calls?.isPlain(request.bytes) === true : !isReadModifyWrite(opcode, flags);
 }
@@ -114,9 +112,15 @@ export function routeMultiMaster(deps: MultiMasterDeps, request: MultiMasterRequ
   const { session, opcode, flags, key } = request;
   // Peers reject the versions of a node whose clock skew exceeds the limit.
   const isSkewedWrite = isRoutedWrite(opcode) && progress.isSkewExceeded;
-  if (request.routesToMaster || isReadModifyWrite(opcode, flags)) {
-    if (!mayRunAnywhere(deps, request)) return routeToMaster(deps, request);
-    if (isRead(opcode) && !isCutOff(view)) return routeToCurrentCopy(deps, request);
+  const isForMaster = request.routesToMaster || isReadModifyWrite(opcode, flags);
+  if (isForMaster && !mayRunAnywhere(deps, request)) return routeToMaster(deps, request);
+  // An owner that is behind must not stand in for the master. One that has just returned even takes
+  // the master for down until it has heard of it.
+  const needsCurrentOwner = isForMaster && !isCutOff(view);
+  if (needsCurrentOwner) {
+    const owners = view.candidatesFor('read', key);
+    if (!deps.reachable(owners).some(({ id }) => isCurrent(deps, id)))
+      return owners.some(({ id }) => view.isAlive(id)) ? HANDOVER : UNAVAILABLE;
   }
   const isReadOnly = (id: string): boolean => progress.isReadOnly(id, view.self);
   const writableOwners = (): Member[] =>
@@ -129,34 +133,23 @@ export function routeMultiMaster(deps: MultiMasterDeps, request: MultiMasterRequ
     writableOwners().some(({ id }) => view.isInSync(id));
   const isEligible = ({ id }: Pick<Member, 'id'>): boolean =>
     !((isSkewedWrite || isBehind) && id === view.self) &&
-    !(isReadOnly(id) && writableOwners().length > 0);
+    !(isReadOnly(id) && writableOwners().length > 0) &&
+    (!needsCurrentOwner || isCurrent(deps, id));
   const mayRunHere = isEligible({ id: view.self });
   if (!mayRunHere && session.isPeer) return UNAVAILABLE;
   if (session.isPeer || (mayRunHere && view.holds(key))) return LOCAL_WITH_LEVEL;
   const role = isRead(opcode) ? 'read' : 'write';
-  return forwardToRunning(view, view.candidatesFor(role, key).filter(isEligible));
-}
-
-/**
- * A read in place of its master must not use an owner that may have missed writes. A node that has
- * just returned takes the master for down until it has heard of it, and so has to wait.
- */
-function routeToCurrentCopy(deps: MultiMasterDeps, { session, key }: RoutedRequest): Route {
-  const { view, progress } = deps;
-  const isCurrent = ({ id }: Member): boolean =>
-    view.isInSync(id) &&
-    !(id === view.self ? progress.replicaState.mayBeStale : progress.isPeerCatchingUp(id));
-  const owners = view.candidatesFor('read', key);
-  const targets = deps.reachable(owners.filter(isCurrent));
-  if (targets.some(({ id }) => id === view.self)) return LOCAL_WITH_LEVEL;
-  if (targets.length > 0 && !session.isPeer) return forwardToRunning(view, targets);
-  return owners.some(({ id }) => view.isAlive(id)) ? HANDOVER : UNAVAILABLE;
-}
-
-/** A request in transit to a node that stops would get no response, so such a target comes last. */
-function forwardToRunning(view: ClusterView, targets: Member[]): Route {
+  // A request in transit to a node that stops would get no response.
   const isStopping = ({ id }: Member): number => Number(view.isStopping(id));
+  const targets = view.candidatesFor(role, key).filter(isEligible);
   return { kind: 'forward', targets: targets.sort((a, b) => isStopping(a) - isStopping(b)) };
+}
+
+/** Whether a member is not known to have missed writes. */
+function isCurrent({ view, progress }: MultiMasterDeps, id: string): boolean {
+  const mayBeStale =
+    id === view.self ? progress.replicaState.mayBeStale : progress.isPeerCatchingUp(id);
+  return !mayBeStale && view.isInSync(id);
 }
 
 /** The owner to which `routeMultiMaster` sends a plain read, if any is reachable. */
