@@ -5,6 +5,7 @@ import { KIB, MIB } from '../../src/base/sizes.js';
 import { STATUS } from '../../src/protocol/status.js';
 import { QueueWorkload } from '../support/queue/queueWorkload.js';
 import type { Command } from '../support/queue/transactions.js';
+import { VARIANT } from '../support/tier.js';
 import { SimulatedQueueCluster } from './queueCluster.js';
 import { World } from './world.js';
 
@@ -64,7 +65,7 @@ it('a node that has missed no more than its hints hold keeps all its keys', asyn
   expect(await countKeptKeys(16 * MIB, [])).toBe(KEYS.length);
 });
 
-it('keeps them also if the nodes with its hints restart in order', async () => {
+it('keeps them also if the nodes with its hints restart in order', VARIANT, async () => {
   expect(await countKeptKeys(16 * MIB, ['n2', 'n3'])).toBe(KEYS.length);
 });
 

@@ -5,7 +5,7 @@
  */
 import type { Random } from '../../../src/base/random.js';
 import { pick, QueueViolation } from '../queue/queueWorkload.js';
-import { Clients, KEYS, LISTS, LONG_TTL_MS, SHORT_TTL_MS, STRINGS } from './clients.js';
+import { Clients, KEYS, LISTS, LONG_TTL_MS, SHORT_TTL_MS, STRINGS, WRITE_DRAWS } from './clients.js';
 import type { Deployment, Fault } from './deployment.js';
 import { History, type Outage } from './history.js';
 
@@ -79,15 +79,16 @@ export class ReplacedCheck {
     await Promise.all([done, this.#waitWhile(() => reason)]);
   }
 
+  /** Half of the time, all keys get the same kind of write. */
   async #writeAll(through: readonly string[]): Promise<void> {
     this.#note('write');
-    for (const key of KEYS) this.#clients.write(pick(this.#random, through), key);
+    const draw = this.#happens(0.5) ? this.#random.below(WRITE_DRAWS) : undefined;
+    for (const key of KEYS) this.#clients.write(pick(this.#random, through), key, draw);
     await this.#awaitResponses();
   }
 
-  async #readAll(): Promise<void> {
-    for (const id of this.#listening) for (const key of KEYS) this.#clients.read(id, key);
-    await this.#awaitResponses();
+  #readAll(through: readonly string[]): void {
+    for (const id of through) for (const key of KEYS) this.#clients.read(id, key);
   }
 
   /** Overlapping requests for a few keys, through all nodes. Some may be open afterwards. */
@@ -184,7 +185,8 @@ export class ReplacedCheck {
       this.history.syncedMs.push(deployment.nowMs);
     }
     this.#note('settled');
-    await this.#readAll();
+    this.#readAll(this.#listening);
+    await this.#awaitResponses();
   }
 
   /** At least one of the nodes, and often all. */
@@ -202,19 +204,19 @@ export class ReplacedCheck {
   }
 
   /** Replaces the keys, and leaves as little trace of that as it can. */
-  async #replace(through: readonly string[]): Promise<void> {
+  async #replace(through: readonly string[], isThorough = false): Promise<void> {
     if (this.#happens(0.3)) await this.#flood(through);
     await this.#writeAll(through);
     if (this.#happens(0.1)) await this.#clear(through);
     if (this.#happens(0.5)) await this.#writeAll(through);
     if (this.#happens(0.3)) await this.#deployment.sleep(SHORT_TTL_MS);
-    if (this.#happens(0.7)) await this.#flood(through);
-    if (this.#happens(0.3)) {
+    if (isThorough || this.#happens(0.5)) await this.#flood(through);
+    if (isThorough || this.#happens(0.2)) {
       this.#note('room');
       this.#clients.deletePages(pick(this.#random, through));
       await this.#awaitResponses();
     }
-    if (this.#happens(0.5)) for (const id of through) await this.#deployment.compact?.(id);
+    if (this.#happens(isThorough ? 0.7 : 0.3)) for (const id of through) await this.#deployment.compact?.(id);
   }
 
   async #takeAway(members: readonly string[]): Promise<{ fault: Fault; away: string[] }> {
@@ -238,7 +240,8 @@ export class ReplacedCheck {
   async #runRound(): Promise<void> {
     const deployment = this.#deployment;
     const members = pick(this.#random, deployment.regions);
-    await this.#writeAll(this.#listening);
+    for (const key of STRINGS) this.#clients.set(pick(this.#random, this.#listening), key);
+    for (const key of LISTS) this.#clients.append(pick(this.#random, this.#listening), key);
     await this.#race(25, 2);
     if (this.#happens(0.15)) await this.#clear(this.#listening);
     if (this.#happens(0.2)) await this.#loseResponses(members);
@@ -251,10 +254,12 @@ export class ReplacedCheck {
     const serving = regions.filter(
       (ids, n) => 2 * ids.length > (deployment.regions[n]?.length ?? 0),
     );
-    if (serving.length > 0) await this.#replace(serving.flat());
-    if (serving.length > 0 && this.#happens(0.5)) {
+    // Independent draws would rarely take all the steps that erase a write.
+    const isThorough = this.#happens(0.3);
+    if (serving.length > 0) await this.#replace(serving.flat(), isThorough);
+    if (serving.length > 0 && (isThorough || this.#happens(0.35))) {
       const ids = pick(this.#random, serving);
-      const outage = await this.#restart(this.#drawNodes(ids));
+      const outage = await this.#restart(isThorough ? ids : this.#drawNodes(ids));
       // After a crash, a node is not ready until all other owners are back.
       if (outage.kind === 'stop' && this.#happens(0.7)) {
         await this.#waitWhile(() => deployment.findUnready(ids));
@@ -262,6 +267,7 @@ export class ReplacedCheck {
       }
     }
     await this.#undo(fault, away);
+    this.#readAll(away);
     await this.#settle();
     await this.#changeMembers();
   }
@@ -287,7 +293,6 @@ export class ReplacedCheck {
     const problems: string[] = [];
     try {
       await this.#settle();
-      for (const key of STRINGS) this.#clients.set(pick(this.#random, this.#listening), key);
       for (let round = 0; round < rounds; round++) await this.#runRound();
     } catch (error) {
       if (!(error instanceof QueueViolation)) throw error;

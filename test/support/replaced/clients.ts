@@ -21,6 +21,7 @@ export const KEYS = [...STRINGS, ...LISTS];
 const VALUE_BYTES = [20, 20, 20, 20, 20, 300, 300, 300, 300, 300, 300, LARGE_VALUE_BYTES];
 export const SHORT_TTL_MS = 400;
 export const LONG_TTL_MS = 3_600_000;
+export const WRITE_DRAWS = 12;
 const PAGE = 'p'.repeat(PAGE_BYTES);
 const REDIS = 'Redis';
 const OUTCOMES: Partial<Record<StatusName, Operation['outcome']>> = {
@@ -133,9 +134,8 @@ export class Clients {
     this.#sendCall(via, { kind: 'touch', key, ttlMs });
   }
 
-  /** Sends a write of any kind. */
-  write(via: string, key: string): void {
-    const draw = this.#random.below(14);
+  /** `draw` selects the kind of write, and is below `WRITE_DRAWS`. */
+  write(via: string, key: string, draw = this.#random.below(WRITE_DRAWS)): void {
     const ifVersion = this.#known.get(key)?.version;
     if (draw < 2) this.#sendCall(via, { kind: 'delete', key });
     else if (LISTS.includes(key)) this.append(via, key);

@@ -95,8 +95,10 @@ export class History {
     });
   }
 
+  /** A clear never leaves its region, and a write that has found no key need not. */
   #isLagging(reader: Operation, write: Operation): boolean {
     if (reader.region === write.region) return false;
+    if (write.kind === 'clear' || write.outcome === 'missed') return true;
     return !this.syncedMs.some((ms) => write.endedMs < ms && ms <= reader.sentMs);
   }
 
@@ -110,8 +112,10 @@ export class History {
       fromMs < write.endedMs + this.#timing.lagMs;
     if (this.outages.some((it) => isInTransit(it) && (it.kind === 'crash' || now.includes(it))))
       return true;
-    if (now.some(({ kind, nodes }) => kind === 'cut' && nodes.includes(write.via))) return true;
-    const missing = nodesOf(this.#outagesDuring(write).filter((it) => it.fromMs < write.sentMs));
+    const before = this.#outagesDuring(write).filter(({ fromMs }) => fromMs < write.sentMs);
+    if (before.some((it) => it.kind === 'cut' && it.nodes.includes(write.via) && now.includes(it)))
+      return true;
+    const missing = nodesOf(before);
     const gone = [...nodesOf(now)].filter((id) => !missing.has(id));
     return gone.length >= Math.max(1, this.#replicas - missing.size);
   }
@@ -162,14 +166,8 @@ export class History {
     for (const ender of all) {
       const endMs = ender.kind === 'read' ? Infinity : this.#endOf(ender, ender === write);
       if (endMs >= read.sentMs) continue;
-      // A clear is not replicated to other regions, and neither is a miss in a cache with room.
-      const isLocal = ender.kind === 'clear' || ender.outcome === 'missed';
-      if (isLocal && ender.region !== read.region) continue;
       if (ender !== write && !this.#follows(ender, write, writtenMs)) continue;
       if (ender !== write && this.#mayMiss(read, ender)) continue;
-      // A value from another region may arrive only after its successor has been evicted.
-      if (this.#isLagging(ender, write) && this.#isLagging({ ...read, region: -1 }, ender))
-        continue;
       const edits = all.filter(({ sentMs }) => sentMs < read.endedMs);
       if (edits.some((edit) => this.#keeps(edit, ender, endMs))) continue;
       return `${value} is from ${describe(write)}, and has ended with ${describe(ender)}`;
