@@ -411,7 +411,7 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
   'missed-write-unlogged': {
     scenario: 'replaced',
     file: 'assembly/commands/missedWrite.ts',
-    find: 'if (present == 0) return true;',
+    find: 'if (present == 0 || isWithheld(present)) return true;',
     replace: 'if (present == 0) return false;',
     description: 'a restart brings back an evicted value that a conditional write has missed',
   },
@@ -477,7 +477,7 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
   'restarted-node-serves': {
     scenario: 'replaced',
     file: 'src/cluster/coordinator/routing.js',
-    find: 'isRead(opcode) && !isCutOff(view)',
+    find: 'isForMaster && !isCutOff(view)',
     replace: 'false',
     description: 'a node that has just started serves its old copies',
   },
