@@ -90,9 +90,11 @@ export class LocalReads {
   /** Whether a member's copies lack at most the writes that are on their way to it. */
   isInSync(id: string): boolean {
     const { view, progress } = this.#deps;
+    const { replicaState } = progress;
+    // After a freeze, the lease has ended before the main thread notices the pause.
     const mayBeBehind =
       id === view.self
-        ? progress.replicaState.mayBeStale || progress.isSkewExceeded
+        ? replicaState.mayBeStale || !replicaState.isLeaseValid || progress.isSkewExceeded
         : progress.isPeerCatchingUp(id) || !view.isAlive(id) || view.isStopping(id);
     return !mayBeBehind && view.isInSync(id);
   }
