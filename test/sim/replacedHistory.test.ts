@@ -62,9 +62,9 @@ it('excuses another region until it reports no lag', () => {
   expect([500, 5_000].map((ms) => isAllowed(steps, [], [ms]))).toEqual([true, false]);
 });
 
-it('excuses a write that a crash may have taken before any other node had it', () => {
+it('excuses a write that was lost with a disk before any other node had it', () => {
   const mayBeLost = (kind: Outage['kind'], fromMs: number) =>
     isAllowed([OLD, DELETE, READ], [{ kind, nodes: ['a'], fromMs, untilMs: 5_000 }]);
-  expect(mayBeLost('crash', 1_050)).toBe(true);
-  expect([mayBeLost('crash', 1_500), mayBeLost('stop', 1_050)]).not.toContain(true);
+  expect(mayBeLost('wipe', 1_050)).toBe(true);
+  expect([mayBeLost('wipe', 1_500), mayBeLost('kill', 1_050)]).not.toContain(true);
 });

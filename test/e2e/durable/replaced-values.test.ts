@@ -13,7 +13,8 @@ import type { StatusRemote } from '../../../src/protocol/http/clusterDocuments.j
 import type { StatusName } from '../../../src/protocol/status.js';
 import type { Command } from '../../support/queue/transactions.js';
 import { ReplacedCheck } from '../../support/replaced/check.js';
-import { type Deployment, type Fault, MAX_VALUES } from '../../support/replaced/deployment.js';
+import { type Deployment, MAX_VALUES } from '../../support/replaced/deployment.js';
+import type { Fault } from '../../support/replaced/history.js';
 import { encodeCommand, plainValue, RespClient, type RespValue } from '../../support/respClient.js';
 import { replayLine, seed } from '../../support/seed.js';
 import { tempDir } from '../../support/tempDir.js';

@@ -5,17 +5,18 @@
  */
 import type { Random } from '../../../src/base/random.js';
 import { pick, QueueViolation } from '../queue/queueWorkload.js';
-import { Clients, KEYS, LISTS, LONG_TTL_MS, SHORT_TTL_MS, STRINGS, WRITE_DRAWS } from './clients.js';
-import type { Deployment, Fault } from './deployment.js';
-import { History, type Outage } from './history.js';
+import {
+  Clients,
+  KEYS,
+  LISTS,
+  LONG_TTL_MS,
+  SHORT_TTL_MS,
+  STRINGS,
+  WRITE_DRAWS,
+} from './clients.js';
+import type { Deployment } from './deployment.js';
+import { type Fault, History, type Outage } from './history.js';
 
-const OUTAGES = {
-  stop: 'stop',
-  kill: 'crash',
-  wipe: 'crash',
-  freeze: 'freeze',
-  cut: 'cut',
-} as const;
 const TIMEOUT_MS = 120_000;
 const PAGES_AT_ONCE = 10;
 const MEMBERS_MAX = 4;
@@ -143,19 +144,26 @@ export class ReplacedCheck {
     await deployment.sleep(20);
     for (const key of keys) clients.set(pick(this.#random, others), key);
     await deployment.sleep(20);
-    this.#note('reset', others);
+    // The origin is cut off until it has connected again.
+    this.#beginOutage('cut', [origin]);
     for (const id of others) deployment.resetLinksTo(id);
     await this.#undo('freeze', [origin]);
+    await deployment.sleep(2 * deployment.lagMs);
     await this.#settle();
   }
 
-  async #inject(fault: Fault, nodes: readonly string[]): Promise<Outage> {
+  #beginOutage(fault: Fault, nodes: readonly string[]): Outage {
     const { regions, nowMs: fromMs } = this.#deployment;
     const region = regions.findIndex((ids) => ids.includes(nodes[0] as string));
     const members = regions[region]?.length ?? 0;
-    const outage = { kind: OUTAGES[fault], nodes, region, members, fromMs, untilMs: Infinity };
+    const outage = { kind: fault, nodes, region, members, fromMs, untilMs: Infinity };
     this.#note(fault, nodes);
     this.history.outages.push(outage);
+    return outage;
+  }
+
+  async #inject(fault: Fault, nodes: readonly string[]): Promise<Outage> {
+    const outage = this.#beginOutage(fault, nodes);
     if (fault !== 'cut') for (const id of nodes) this.#down.add(id);
     await this.#await(this.#deployment.inject(fault, nodes));
     return outage;
@@ -216,7 +224,8 @@ export class ReplacedCheck {
       this.#clients.deletePages(pick(this.#random, through));
       await this.#awaitResponses();
     }
-    if (this.#happens(isThorough ? 0.7 : 0.3)) for (const id of through) await this.#deployment.compact?.(id);
+    if (this.#happens(isThorough ? 0.7 : 0.3))
+      for (const id of through) await this.#deployment.compact?.(id);
   }
 
   async #takeAway(members: readonly string[]): Promise<{ fault: Fault; away: string[] }> {

@@ -3,10 +3,7 @@ import type { StatusName } from '../../../src/protocol/status.js';
 import type { Call, Consistency, Outcome } from '../../e2e/conformance/adapter.js';
 import type { Command } from '../queue/transactions.js';
 import type { RespValue } from '../respClient.js';
-import type { Timing } from './history.js';
-
-/** `wipe` is a crash that also loses the data directory. */
-export type Fault = 'stop' | 'kill' | 'wipe' | 'freeze' | 'cut';
+import type { Fault, Timing } from './history.js';
 
 /** The limits on values. Only the first region takes one of `LARGE_VALUE_BYTES`. */
 export const MAX_VALUES = ['32kb', '16kb'] as const;

@@ -10,6 +10,9 @@
  * alike. Every written value is unique, and the requests for a key may overlap.
  */
 
+/** A `stop` is orderly. A `wipe` is a kill that also loses the data directory. */
+export type Fault = 'stop' | 'kill' | 'wipe' | 'freeze' | 'cut';
+
 /** A request, as its client has seen it. */
 export interface Operation {
   /** `append` adds an element to a list, and `touch` gives a key another TTL. */
@@ -34,8 +37,7 @@ export interface Operation {
 
 /** Some nodes of a region are away. It lasts until they have caught up. */
 export interface Outage {
-  /** A `stop` is orderly. A `crash` loses what the nodes have not passed on. */
-  readonly kind: 'stop' | 'crash' | 'freeze' | 'cut';
+  readonly kind: Fault;
   readonly nodes: readonly string[];
   readonly region: number;
   /** The number of members that the region has. */
@@ -102,7 +104,10 @@ export class History {
     return !this.syncedMs.some((ms) => write.endedMs < ms && ms <= reader.sentMs);
   }
 
-  /** A node that is away has not survived, until it is back with what it had. */
+  /**
+   * A node that is away has not survived, until it is back with what it had. Its log keeps every
+   * acknowledged write through a kill, so only the loss of a disk loses one for good.
+   */
   #isLost(write: Operation, reader: Operation): boolean {
     const now = this.#outagesDuring({ ...reader, region: write.region });
     const isInTransit = ({ kind, region, fromMs }: Outage): boolean =>
@@ -110,7 +115,7 @@ export class History {
       region === write.region &&
       write.sentMs <= fromMs &&
       fromMs < write.endedMs + this.#timing.lagMs;
-    if (this.outages.some((it) => isInTransit(it) && (it.kind === 'crash' || now.includes(it))))
+    if (this.outages.some((it) => isInTransit(it) && (it.kind === 'wipe' || now.includes(it))))
       return true;
     const before = this.#outagesDuring(write).filter(({ fromMs }) => fromMs < write.sentMs);
     if (before.some((it) => it.kind === 'cut' && it.nodes.includes(write.via) && now.includes(it)))
