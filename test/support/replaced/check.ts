@@ -269,8 +269,9 @@ export class ReplacedCheck {
     if (serving.length > 0 && (isThorough || this.#happens(0.35))) {
       const ids = pick(this.#random, serving);
       const outage = await this.#restart(isThorough ? ids : this.#drawNodes(ids));
-      // After a crash, a node is not ready until all other owners are back.
-      if (outage.kind === 'stop' && this.#happens(0.7)) {
+      // After a crash, a node is not ready until all other owners are back. A thawed node first
+      // learns that the others have left, and is cut off until it hears of their return.
+      if (outage.kind === 'stop' && fault !== 'freeze' && this.#happens(0.7)) {
         await this.#waitWhile(() => deployment.findUnready(ids));
         outage.untilMs = deployment.nowMs;
       }
