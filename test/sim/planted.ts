@@ -129,6 +129,7 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
     find: 'this.#forkedVersion === version - 1',
     replace: 'true',
     description: 'two topologies of one version, after a member has forgotten its vote, both stay',
+    from: 16,
     scenario: 'damage',
   },
   'damaged-end-counts': {
