@@ -5,6 +5,7 @@
  */
 import {
   type ClearVersions,
+  databaseOf,
   higherVersion,
   mergeClears,
   type Quota,
@@ -247,6 +248,11 @@ export class Store {
       return new BigUint64Array(arena.handle.memory.buffer, at, SLOTS).reduce(higherVersion);
     };
     return this.hasEvicted ? this.arenas.map(highestIn).reduce(higherVersion) : 0n;
+  }
+
+  /** Raises the eviction watermark of a key, as if that version had been evicted. */
+  markEvicted(key: Uint8Array, version: bigint): void {
+    for (const arena of this.arenas) arena.markEvicted(slotOf(key), databaseOf(key), version);
   }
 
   /** Whether any slot has an eviction watermark. */

@@ -38,7 +38,7 @@ import type { RepairResult } from './repairMessage.js';
 export interface ForgettingDeps extends Omit<NodeContext, 'random'> {
   readonly client: Pick<RepairClient, 'isConnected' | 'request' | 'storeOf'>;
   readonly sendLocalBatch: SendBatch;
-  readonly store: Pick<Store, 'highestEvictedVersion'>;
+  readonly store: Pick<Store, 'highestEvictedVersion' | 'markEvicted'>;
   readonly hints: Pick<HintBuffer, 'countFor' | 'needsRepair'>;
   readonly lostWrites: Pick<LostWrites, 'untilMs' | 'peersSince'>;
   /** Whether the store had no keys at the start. */
@@ -155,7 +155,7 @@ export class Forgetting {
 
   /** Checks a page of this node's keys, given as offers. Returns the number that it has dropped. */
   *#dropUnconfirmed(peer: string, page: Uint8Array, gap: Gap): Task<number> {
-    const { view, progress, client, sendLocalBatch } = this.#deps;
+    const { view, progress, client, store, sendLocalBatch } = this.#deps;
     const older = requestsOf(page).filter((it) => versionTimeMs(versionOf(it)) <= gap.untilMs);
     const first = firstVersionAt(gap.fromMs);
     const verdicts = yield* this.#offer(
@@ -173,6 +173,8 @@ export class Forgetting {
       const statuses = yield* this.#offer(id, offerFrame(held));
       for (const [n, it] of held.entries()) if (statuses[n] === OFFER.equal) doubtful.delete(it);
     }
+    // A dropped value may be the latest, and no older one must take its place.
+    for (const it of doubtful) store.markEvicted(keyOf(it), versionOf(it));
     const results = yield* execute(sendLocalBatch, purgeFrame([...doubtful]));
     // NOT_FOUND means that the key has been written or removed meanwhile.
     if (results.some((it) => it !== STATUS.OK && it !== STATUS.NOT_FOUND)) interrupt();

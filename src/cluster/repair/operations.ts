@@ -42,6 +42,7 @@ export interface RepairOperationsDeps extends Omit<NodeContext, 'random'> {
     | 'hasEvicted'
     | 'canQuotaRefuse'
     | 'highestEvictedVersion'
+    | 'markEvicted'
     | 'geometry'
   >;
   readonly sendLocalBatch: SendBatch;

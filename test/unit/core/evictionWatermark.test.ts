@@ -53,6 +53,12 @@ describeStores('the eviction watermark', (open) => {
     }
   });
 
+  test('covers a key that the node has forgotten', () => {
+    const rig = openReplicated(open);
+    rig.store.markEvicted(Buffer.from('key'), 7n);
+    expect([watermark(rig, 'key'), watermark(rig, 'other')]).toEqual([7n, 0n]);
+  });
+
   test('covers a deleted key only after its tombstone expires', () => {
     const rig = openReplicated(open);
     rig.set('key', 'v');
