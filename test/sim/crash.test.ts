@@ -32,11 +32,8 @@ it('a write at another owner wins over the last one of a master whose clock was 
   }
   const statuses: number[] = [];
   const client = fleet.node('b').connect((it) => statuses.push(firstResponse(it).status), true);
-  // After a burst, writes wait for the replicator's next tick, so the crash can come before it.
-  for (let n = 0; n < 10; n++) {
-    fleet.node('a').send({ opcode: OP_SET, key, value: 'earlier' }, () => {});
-    world.run(0.5);
-  }
+  // The write is left to the replicator's next tick, as if the other owners were slow.
+  fleet.node('a').leaveWritesToFanOut();
   client.receive(requestFrame({ id: 1, opcode: OP_SET, key, value: 'first' }));
   while (statuses.length === 0) world.run(0.1);
   expect(fleet.node('b').peek(key).value).not.toBe('first');

@@ -383,6 +383,11 @@ export class FullNode implements Process {
     return this.#replicator.repairs.stats;
   }
 
+  /** Stops the node from sending its writes before it answers them. */
+  leaveWritesToFanOut(): void {
+    this.#clusterState.progress.shares.isOpen = false;
+  }
+
   /** Whether the node lost its data and does not count toward quorums yet. */
   get isRecovering(): boolean {
     return this.#clusterState.progress.replicaState.isRecovering;

@@ -9,9 +9,17 @@ import type { ReplicationProgress } from '../../src/cluster/replication/replicat
 export function simulateWakeups(progress: ReplicationProgress, timers: Timers): void {
   const waiters: (() => void)[] = [];
   const notify = progress.wakeReplicator.bind(progress);
+  const requestRelease = progress.requestRelease.bind(progress);
+  const wake = (): void => {
+    for (const waiter of waiters.splice(0)) timers.soon(waiter);
+  };
   progress.wakeReplicator = (isOnlyDurable) => {
     notify(isOnlyDurable);
-    for (const waiter of waiters.splice(0)) timers.soon(waiter);
+    wake();
+  };
+  progress.requestRelease = () => {
+    requestRelease();
+    wake();
   };
   progress.whenWoken = (wakeCount, callback) => {
     if (wakeCount === progress.wakeCount) waiters.push(callback);

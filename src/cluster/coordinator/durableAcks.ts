@@ -14,11 +14,11 @@ import { responseMessage } from '../../protocol/response.js';
 import { STATUS } from '../../protocol/status.js';
 import { OP_SET } from '../../protocol/wire.js';
 import type { NodeContext } from '../replication/nodeContext.js';
+import { ProgressPoller } from '../replication/progressPoller.js';
 import type { Forwarder } from '../transport/forwarder.js';
 import { routeDurable } from './durableRouting.js';
 import { DEFAULT_TIMEOUT_MS } from './keyRequest.js';
 import { FOR_MASTER } from './peerRequests.js';
-import { ProgressPoller } from './progressPoller.js';
 
 export interface DurableAcksDeps
   extends Pick<NodeContext, 'clock' | 'timers' | 'view' | 'progress'> {

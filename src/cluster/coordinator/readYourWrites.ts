@@ -40,6 +40,7 @@ import { runKeyOf, SessionToken, type Watermark } from '../../protocol/sessionTo
 import { STATUS } from '../../protocol/status.js';
 import { OP_CHECK_WATERMARK, OP_SESSION, RESPONSE_HAS_VALUE } from '../../protocol/wire.js';
 import type { Member } from '../../topology/topology.js';
+import { ProgressPoller } from '../replication/progressPoller.js';
 import type { ReplicationProgress } from '../replication/replicationProgress.js';
 import {
   decodeWatermarkRequest,
@@ -49,7 +50,6 @@ import {
   watermarkResponse,
 } from '../replication/watermarkCheck.js';
 import { sendWithFailover } from './hedgedRequest.js';
-import { ProgressPoller } from './progressPoller.js';
 import { canReach, type ReplicaAccess } from './quorumRead.js';
 import { WatermarkAnnouncer } from './watermarkAnnouncer.js';
 

@@ -25,9 +25,9 @@ import { STATUS } from '../../protocol/status.js';
 import { readText } from '../../protocol/text.js';
 import { FLAG_VERSION, OP_CHECK_REPLICA } from '../../protocol/wire.js';
 import type { NodeContext } from '../replication/nodeContext.js';
+import { ProgressPoller } from '../replication/progressPoller.js';
 import { watermarkRequest } from '../replication/watermarkCheck.js';
 import type { Forwarder } from '../transport/forwarder.js';
-import { ProgressPoller } from './progressPoller.js';
 
 export interface ReplicaChecksDeps
   extends Pick<NodeContext, 'clock' | 'timers' | 'view' | 'progress'> {

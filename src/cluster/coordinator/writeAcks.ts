@@ -35,9 +35,9 @@ import { ID_AT, RESPONSE_STATUS_AT, SIZE_AT } from '../../protocol/wire.js';
 import type { ClusterView } from '../../topology/view.js';
 import { isLevelMet, type OwnerGroups } from '../replication/consistencyLevel.js';
 import type { NodeContext } from '../replication/nodeContext.js';
+import { ProgressPoller } from '../replication/progressPoller.js';
 import { CopyPacer } from './copyPacer.js';
 import { DEFAULT_TIMEOUT_MS, type KeyRequest } from './keyRequest.js';
-import { ProgressPoller } from './progressPoller.js';
 
 /** A write whose response is to be held. */
 export type PendingWrite = Pick<KeyRequest, 'id' | 'key' | 'keyHash' | 'deadlineMs'>;

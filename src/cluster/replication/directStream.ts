@@ -15,6 +15,7 @@
 
 import type { Clock } from '../../base/clock.js';
 import { databaseOf, isInMask } from '../../base/databases.js';
+import type { Timers } from '../../base/timers.js';
 import type { WriteSink } from '../../pipeline/handOver.js';
 import type { Confirm } from '../../pipeline/stage.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
@@ -25,6 +26,7 @@ import { DIRECT_FRAME_BYTES, DirectLink, type DirectLinkDeps } from './directLin
 import { unhurriedFenceOf } from './epochFence.js';
 import { hasReached } from './feedShares.js';
 import { OwnerRoutes } from './ownerRoutes.js';
+import { ProgressPoller } from './progressPoller.js';
 import { encodeReplicatedWrite } from './replicatedWrite.js';
 import type { ReplicationProgress } from './replicationProgress.js';
 
@@ -34,6 +36,7 @@ export interface DirectStreamDeps {
   readonly view: ClusterView;
   readonly progress: ReplicationProgress;
   readonly clock: Clock;
+  readonly timers: Timers;
   /** This thread's feed in each arena, for the consumer `peers`. */
   readonly feeds: readonly FeedReader[];
   /** The index of the first of them among the feeds of all lanes. */
@@ -72,7 +75,8 @@ export class DirectStream implements WriteSink {
   #fence: { readonly version: number; readonly bytes: Uint8Array } | undefined;
   /** The positions that were last left to the fan-out, until it has taken them. */
   #left: readonly number[] | undefined;
-  #waiters: { readonly positions: readonly number[]; readonly done: Confirm }[] = [];
+  readonly #poller: ProgressPoller;
+  readonly #waiters: { readonly positions: readonly number[]; readonly done: Confirm }[] = [];
   /** The state of the current turn: responses to expect, and the cause of a failure. */
   #responsesDue = 0;
   #lacksOwner = false;
@@ -82,6 +86,7 @@ export class DirectStream implements WriteSink {
     const { view } = deps;
     this.#deps = deps;
     this.#routes = new OwnerRoutes({ view, create: (ids) => this.#linksTo(ids) });
+    this.#poller = new ProgressPoller({ ...deps, poll: () => this.#releaseWaiters() });
     view.onTopology(() => this.#onTopology());
   }
 
@@ -241,25 +246,24 @@ export class DirectStream implements WriteSink {
   }
 
   #awaitFanOut(positions: readonly number[], done: Confirm): false {
-    if (this.#waiters.push({ positions, done }) === 1) this.#watchFanOut();
     this.#giveUp();
+    // The poller checks at once, and `done` must not be called from here.
+    if (this.#waiters.push({ positions, done }) === 1)
+      this.#deps.timers.soon(() => this.#poller.start());
     return false;
   }
 
-  #watchFanOut(): void {
-    const { changed, shares } = this.#deps.progress;
-    const check = (): void => {
-      const { value } = changed;
-      const waiters = this.#waiters;
-      const open = waiters.findIndex((it) => shares.isOpen && !this.#isTaken(it.positions));
-      this.#waiters = open < 0 ? [] : waiters.splice(open);
-      if (open >= 0) changed.waitAsync(value, check);
-      for (const { done } of waiters) done(STATUS.OK);
-    };
-    changed.waitAsync(changed.value, check);
+  /** Returns true if some answers still wait. */
+  #releaseWaiters(): boolean {
+    const { shares } = this.#deps.progress;
+    const waiters = this.#waiters;
+    const open = waiters.findIndex(({ positions }) => shares.isOpen && !this.#isTaken(positions));
+    for (const { done } of waiters.splice(0, open < 0 ? waiters.length : open)) done(STATUS.OK);
+    return waiters.length > 0;
   }
 
   stop(): void {
+    this.#poller.stop();
     for (const link of this.#links.values()) link.stop();
   }
 }

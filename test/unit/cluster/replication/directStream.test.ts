@@ -21,6 +21,7 @@ class Thread extends Pair {
   readonly direct: Uint8Array[] = [];
   readonly fannedOut: Uint8Array[] = [];
   readonly stream: DirectStream;
+  readonly timers = new ManualTimers();
   link!: PeerLinkDeps;
 
   constructor() {
@@ -30,7 +31,7 @@ class Thread extends Pair {
       return { up: true, failed: false, start: () => this.connect(), drop() {}, stop() {} };
     };
     const credentials = {} as PeerCredentials;
-    const links = { timers: new ManualTimers(), random: seededRandom(1), credentials, makeLink };
+    const links = { timers: this.timers, random: seededRandom(1), credentials, makeLink };
     this.stream = new DirectStream({
       ...this,
       clock: { nowMs: () => this.node.nowMs, monotonicMs: () => this.nowMs },
@@ -101,8 +102,10 @@ test('without its own link, a thread answers once the fan-out has sent the write
   const answered = new Promise<string | undefined>((resolve) => {
     expect(thread.write('k', 'v', () => resolve(thread.peer.get('k')))).toBe(false);
   });
-  await new Promise(setImmediate);
+  thread.timers.runUntilIdle();
+  thread.timers.advance(100);
   thread.tick(0);
+  thread.timers.advance(20);
   expect(await answered).toBe('v');
   thread.progress.setConnected(thread.row, false);
   expect(thread.write('hinted')).toBe(true);

@@ -3,7 +3,7 @@
  * timer to enforce deadlines. The poller is idle while no request waits.
  */
 import type { Timer } from '../../base/timers.js';
-import type { NodeContext } from '../replication/nodeContext.js';
+import type { NodeContext } from './nodeContext.js';
 
 export interface ProgressPollerDeps extends Pick<NodeContext, 'timers' | 'progress'> {
   /** Completes the requests that are ready or overdue. Returns true if others still wait. */
