@@ -38,12 +38,12 @@ async function measureThreads({ pid }: Server, driver: DriverProcess, measuredMs
   return { main, io: Math.max(...micros.values()) };
 }
 
-/** One node of three, without a log, takes all of a native client's pipelined SETs. */
+/** One node of three, without a log, runs all of a native client's pipelined SETs itself. */
 function compareThreads(binaries: readonly Binary[], settings: Settings): Promise<string> {
   return withCleanup(async (defer) => {
     const sides = [];
     for (const { name, path } of binaries) {
-      const servers = await startServers(3, () => ({ path }));
+      const servers = await startServers(3, () => ({ path, flags: ['--routing', 'nearest'] }));
       defer(() => Promise.all(servers.map((server) => server.stop('SIGKILL'))));
       const server = servers[0] as Server;
       const { system, port, pid } = server;
