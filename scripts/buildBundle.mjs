@@ -1,6 +1,10 @@
 /**
  * Bundles the `orlop` command and the worker threads into `build/bundle/`, because Node takes
- * longer to find and link a small module than to run it. ADR 23 gives the reasoning.
+ * longer to find and link a small module than to run it.
+ *
+ * The bundle is split at the dynamic imports, because with one file a start would parse every
+ * feature, and take twice as long. Nothing is minified, so a stack trace needs no source map. It is
+ * no CommonJS bundle, in which each use of another file's export is a property access.
  */
 import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { builtinModules } from 'node:module';

@@ -4,6 +4,8 @@
  * functions would spend much of their time on calls.
  *
  * The transform also does all other optimization, so `asconfig.json` turns the compiler's off.
+ *
+ * Compare `npm run bench -- commands` before and after a change to this file.
  */
 import { Transform } from 'assemblyscript/transform';
 

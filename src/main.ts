@@ -1,5 +1,5 @@
 #!/usr/bin/env node
-/** Entry point of the `orlop` command. It runs the bundle of `command.ts`; see ADR 23. */
+/** Entry point of the `orlop` command. It runs the bundle of `command.ts`. */
 import module from 'node:module';
 import { fileURLToPath } from 'node:url';
 

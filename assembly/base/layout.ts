@@ -128,9 +128,12 @@ export const H_LOCK_SPINS: u32 = 204;
 /** The due times of `table/dueFields.ts`, or 0. */
 export const H_DUE_FIELDS_AT: u32 = 208;
 
-/** Shared words, grouped by cache line. `docs/internals/concurrency.md` lists their writers. */
+/**
+ * Shared words, grouped by cache line. `docs/internals/store.md#threads` has the rules. The first
+ * is the global epoch, which any lane adds to atomically.
+ */
 export const H_EPOCH: u32 = 256;
-/** The highest of H_CLEAR_VERSIONS. */
+/** The highest of H_CLEAR_VERSIONS. Any lane raises it by CAS. */
 export const H_CLEAR_VERSION: u32 = 320;
 /** Clears up to this version are not reported in quorum reads. Written by the host. */
 export const H_LOCAL_CLEAR_VERSION: u32 = 328;
@@ -141,66 +144,101 @@ export const H_TAKEOVER_VERSION: u32 = 344;
 export const H_COUNTS_TOUCHES: u32 = 352;
 /** Written by the host, a u64: see `mayBeLate`. */
 export const H_UNDELIVERED_UNTIL: u32 = 360;
+/** Each value is handed out once, by CAS. */
 export const H_OVERFLOW_BUMP: u32 = 384;
-/** `shrink.ts`: the obsolete overflow buckets, the entry being moved, the chains left to do. */
+/**
+ * `shrink.ts`: the obsolete overflow buckets, the entry being moved, the chains left to do. Written
+ * only in the exclusive section.
+ */
 export const H_OBSOLETE_OVERFLOWS: u32 = 392;
 export const H_MOVING: u32 = 400;
 export const H_SHRINK_CHAINS: u32 = 408;
 /** A futex that counts clears, on which the host's sweeper waits. */
 export const H_CLEAR_COUNT: u32 = 412;
+/** Each value is handed out once, by an atomic add. */
 export const H_SEGMENT_SEQUENCE: u32 = 448;
-/** The newest segments, in which S3-FIFO ignores first hits: see `s3fifo.ts`. */
+/**
+ * The newest segments, in which S3-FIFO ignores first hits: see `s3fifo.ts`. Cleaners store it
+ * plainly, because a stale value only changes which hits count.
+ */
 export const H_CORRELATED_SEGMENTS: u32 = 456;
+/** A hint, like the next word: a wrong value only costs a little work. */
 export const H_FREE_HINT: u32 = 512;
 /** Extra segments to keep free, because threads recently had to wait for memory. */
 export const H_FREE_EXTRA: u32 = 516;
+/** This and the hand advance atomically, so each value is handed out once. */
 export const H_GHOST_CLOCK: u32 = 576;
 export const H_GHOST_HAND: u32 = 584;
+/** A hint that changes by CAS. It includes buckets only once they exist. */
 export const H_GHOST_SHAPE: u32 = 640;
+/** Each value is handed out once, atomically. */
 export const H_SWEEP_CURSOR: u32 = 704;
-/** The clears whose items the host's sweep has removed: see `sweep.ts`. */
+/**
+ * The clears whose items the host's sweep has removed: see `sweep.ts`. Stored after a whole pass
+ * that began after them.
+ */
 export const H_SWEPT_CLEARS: u32 = 712;
+/** Read for each record. A new consumer sets its bit, and then moves its tail to the head. */
 export const H_FEED_CONSUMERS: u32 = 768;
 /** The status that writes are rejected with, 0 = none. Read once per batch. */
 export const H_READ_ONLY_STATUS: u32 = 772;
 /** The gate of the exclusive section: see `exclusiveSection.ts`. Read once per batch. */
 export const H_GATE: u32 = 776;
-/** The share of the keys that is sampled, times 2^31. Written by the host. */
+/**
+ * The share of the keys that is sampled, times 2^31. Written by the host. A stale read only samples
+ * a few requests more or less.
+ */
 export const H_SAMPLE_LIMIT: u32 = 780;
-/** The classes of keyspace events that are on: see `events.ts`. Written by the host. */
+/**
+ * The classes of keyspace events that are on: see `events.ts`. Written by the host. A write that
+ * misses a change is found by the sweep of all ranges that follows it.
+ */
 export const H_EVENT_CLASSES: u32 = 784;
 /** See `changeStamp.ts`. Read by every write. */
 export const H_CHANGE_TIME: u32 = 788;
 /** Whether the data log will report the location of each value: see `stub.ts`. */
 export const H_EXPECTS_LOCATIONS: u32 = 792;
-/** The share of the reads that is picked, times 2^31: see `keySample.ts`. */
+/**
+ * The share of the reads that is picked, times 2^31: see `keySample.ts`. It changes by CAS, and a
+ * stale read only gives a few picks a wrong weight.
+ */
 export const H_PICK_LIMIT: u32 = 796;
 /** `removedTrees.ts`: the lane that frees plus 1, and the stack, a u64. Read once per batch. */
 export const H_FREEING_LANE: u32 = 3984;
 export const H_REMOVED_TREES: u32 = 3992;
 /** A u64: see `lostBuilds.ts`. */
 export const H_LOST_BUILDS: u32 = 4000;
-/** A u64 each: see `withholding.ts`. */
+/**
+ * A u64 each: see `withholding.ts`. The versions only grow, by CAS, and are stored before their
+ * end.
+ */
 export const H_WITHHELD: u32 = 800;
 export const H_WITHHELD_END: u32 = 808;
-/** A u64: see `masterLease.ts`. */
+/** A u64: see `masterLease.ts`. Written by the host. */
 export const H_MASTER_LEASE: u32 = 816;
-/** Written by the host, a u64: see `expiryHorizon.ts`. */
+/**
+ * Written by the host, a u64: see `expiryHorizon.ts`. A lane copies it once in each call, so that
+ * no item expires in the middle of a request.
+ */
 export const H_EXPIRY_HORIZON: u32 = 824;
 /** A bit for each lane that has waiters, in a u64, and their next ticket: see `waiters.ts`. */
 export const H_WAITING_LANES: u32 = 3840;
 export const H_WAITER_TICKET: u32 = 3904;
+/** This and the next three are sums, which any lane adds to atomically. */
 export const H_PAGE_BYTES_SMALL: u32 = 832;
 export const H_PAGE_BYTES_MAIN: u32 = 840;
 export const H_LANES_ATTACHED: u32 = 896;
 export const H_OVERFLOWS: u32 = 960;
 export const H_PRESSURE: u32 = 968;
-/** The clock of `recency.ts` and the length of its ticks. */
+/** The clock of `recency.ts` and the length of its ticks. A race only adds or lengthens a tick. */
 export const H_RECENCY_CLOCK: u32 = 1408;
 export const H_RECENCY_QUANTUM: u32 = 1472;
-/** The hand of `lfu.ts`. */
+/** The hand of `lfu.ts`. An atomic add hands out each bucket once. */
 export const H_LFU_HAND: u32 = 1536;
-/** W-TinyLFU: sketch increments, blocks left to halve, two region clocks, the hill climber. */
+/**
+ * W-TinyLFU: sketch increments, blocks left to halve, two region clocks, the hill climber. A CAS
+ * chooses the one lane that halves, advances a clock or takes a step.
+ */
 export const H_SKETCH_COUNT: u32 = 1664;
 export const H_SKETCH_UNHALVED: u32 = 1728;
 export const H_PROBATION_CLOCK: u32 = 1792;
@@ -209,10 +247,13 @@ export const H_CLIMB: u32 = 1920;
 /** Fault injection: allocations until one fails (0 = none), and allocations so far. */
 export const H_FAULT_COUNTDOWN: u32 = 1992;
 export const H_ALLOCATIONS: u32 = 1996;
-/** The number of segments the ghost has taken, and their offsets (u32 each). */
+/**
+ * The number of segments the ghost has taken, and their offsets (u32 each). Both change by CAS, and
+ * the loser of a race returns its segment.
+ */
 export const H_GHOST_GROWN: u32 = 1984;
 export const H_GHOST_SEGMENTS: u32 = 2048;
-/** One u64 per target of a clear: see `version.ts`. */
+/** One u64 per target of a clear: see `version.ts`. Any lane raises them by CAS. */
 export const H_CLEAR_VERSIONS: u32 = 2560;
 /** Written by the host: the quota of each database, a u32 of bytes (`quota.ts`). */
 export const H_QUOTA_BYTES: u32 = 2752;
@@ -228,7 +269,10 @@ export const H_INCOMPLETE_DATABASES: u32 = 2868;
 export const H_READ_ONLY_DATABASES: u32 = 2872;
 /** One u64 per database: see `evictionWatermark.ts`. */
 export const H_DATABASE_WATERMARKS: u32 = 2880;
-/** 128 bytes: see `editLocks.ts`. */
+/**
+ * 128 bytes: see `editLocks.ts`. Plain accesses may tear, but the locks are advisory, and a commit
+ * checks versions anyway.
+ */
 export const H_EDIT_LOCKS: u32 = 3008;
 /** Sixteen u64s that identify the latest complete series: see `writePart.ts`. */
 export const H_RECEIPTS: u32 = 3136;
@@ -247,15 +291,20 @@ export const H_LEAF_BYTES_MAX: u32 = 3972;
 export const H_CHILDREN_MAX: u32 = 3976;
 /** Whether the arena has ever had a tree. */
 export const H_HAS_TREES: u32 = 3980;
-/** The ticket of the next edit record: see `feed.ts`. */
+/** The ticket of the next edit record: see `feed.ts`. An atomic add hands out each once. */
 export const H_TICKET: u32 = 4032;
 /** The block of u64 gauges written by `collectGauges`. */
 export const H_GAUGES: u32 = 1024;
 
 export const MAGIC: u32 = 0x4f524c01;
 
-/** A lane: the state one thread publishes to the others, its counters and its scratch space. */
+/**
+ * A lane: the state one thread publishes to the others, its counters and its scratch space. Only
+ * its thread writes these words, or `recoverLane` after that has exited. So those that no other
+ * running thread reads need no atomic access.
+ */
 export const L_EPOCH: u32 = 0;
+/** The clock, stored atomically, and the highest version, stored plainly. Clears read both. */
 export const L_NOW: u32 = 8;
 export const L_VERSION_MAX: u32 = 16;
 export const L_ATTACHED: u32 = 24;
@@ -270,6 +319,10 @@ export const L_EDITED: u32 = 52;
 /** The lock of the key that the lane is writing, and the entries of its commit: `keyLocks.ts`. */
 export const L_WRITING: u32 = 56;
 export const L_COMMIT: u32 = 60;
+/**
+ * The head is stored after its record is complete, and the end of a prepared record before the CAS
+ * that makes its write visible.
+ */
 export const L_FEED_HEAD: u32 = 64;
 export const L_FEED_PREPARED: u32 = 68;
 /** The last clear version that the lane has read, and its L_VERSION_MAX then: see `version.ts`. */
@@ -289,15 +342,22 @@ export const L_REVIVING: u32 = 104;
 export const L_COMMIT_WORD: u32 = 108;
 /** The draft whose nodes this lane is passing to its key, 0 = none: see `commands/draft.ts`. */
 export const L_COMMITTED_DRAFT: u32 = 120;
-/** The tails of the two feed consumers: the data log and replication. */
+/**
+ * The tails of the two feed consumers: the data log and replication. Each is written by its
+ * consumer, so the lane can only underestimate the free space.
+ */
 export const L_FEED_TAIL: u32 = 128;
 export const L_FEED_PEERS_TAIL: u32 = 160;
+/** Aligned plain stores, so a reader may only see slightly stale values. */
 export const L_COUNTERS: u32 = 192;
 /** W-TinyLFU: the lane's net item count per region (`regionCounts.ts`), hits and misses. */
 export const L_REGIONS: u32 = 704;
 export const L_HITS: u32 = 736;
 export const L_MISSES: u32 = 744;
-/** How far the lane's segment for new items is filled (`window.ts`). */
+/**
+ * How far the lane's segment for new items is filled (`window.ts`). Stored after the items before
+ * it are published, and trusted only while the lane fills that segment.
+ */
 export const L_FILLED: u32 = 752;
 /** The reads from which the sample is drawn, a wrapping u32 each: see `keySample.ts`. */
 export const L_SAMPLE_HITS: u32 = 760;

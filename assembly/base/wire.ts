@@ -1,5 +1,5 @@
 /**
- * Wire protocol constants, as specified in `docs/internals/protocol.md`. `src/protocol` has the
+ * Wire protocol constants, as specified in `docs/reference/wire.md`. `src/protocol` has the
  * host's copy; a test compares the two.
  *
  *   request  0 size u32 | 4 id u32 | 8 opcode u8 | 9 level u8 | 10 namespace u16 | 12 flags u16

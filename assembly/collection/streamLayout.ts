@@ -1,5 +1,5 @@
 /**
- * The elements of a stream (ADR 82). Like those of a hash, each is a member and a value, but they
+ * The elements of a stream. Like those of a hash, each is a member and a value, but they
  * are ordered by member. Its first byte is its section:
  *
  *   section          rest of the member          value
@@ -15,6 +15,10 @@
  *
  * The header keeps an empty stream alive. Adding an entry need not change it, because the last id
  * is the higher of its own and that of the last entry.
+ *
+ * Trimming with `~` goes by counts and not by nodes, so that its result does not depend on the
+ * shape of the tree. Reading in a group writes pending entries, so consumers may exceed a limit on
+ * memory by a little, or else a full stream could never be drained.
  */
 export const SECTION_GROUP: u32 = 0;
 export const SECTION_CONSUMER: u32 = 1;

@@ -1,6 +1,11 @@
 /**
  * Opens a key's collection. Whole values are stored packed. The first use of a large one builds its
  * tree, and swaps in the head with the same version and no feed record.
+ *
+ * A collection stays packed, and each request reads all of it, if its tree would take more than a
+ * quarter of the arena, or if the arena has too few segments for the pools of nodes. The build is
+ * charged afterwards. An attempt that has built a tree and exceeds its budget is repeated, so any
+ * budget can read any collection.
  */
 import { COUNTER_TREES_BUILT, count } from "../base/counters";
 import { H_HAS_TREES, outboxAt_, outboxBytes_, packedBytesMax, segmentShift } from "../base/layout";

@@ -1,6 +1,6 @@
 /**
  * Validates and authorizes one request, then dispatches it to its command. The checks run in the
- * order in which `docs/internals/protocol.md` lists their statuses.
+ * order in which `docs/internals/formats.md` lists their statuses.
  */
 import { COUNTER_GET_ERROR, COUNTER_UNKNOWN, count } from "../base/counters";
 import { CLEAR_TARGETS, databaseOf } from "../base/database";

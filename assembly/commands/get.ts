@@ -84,7 +84,7 @@ export function readNotice(hash: u64): u32 {
   return respondStatus(isFound ? STATUS_OK : STATUS_NOT_FOUND);
 }
 
-/** Tells a peer how its version of a key compares (`docs/internals/protocol.md#walks`). */
+/** Tells a peer how its version of a key compares (`docs/internals/formats.md#walks`). */
 export function offer(hash: u64): u32 {
   const isFound = findAtHint(keyAt, keyLength) || find(hash, keyAt, keyLength);
   return respondStatus(compareOffer(hash, isFound ? entryItem(foundEntry) : 0, field(FLAG_OFFER)));

@@ -1,7 +1,7 @@
 /**
  * A *walk* is a peer's SCAN whose value selects keys and says what to make of them. `scan.ts`
  * visits the table. The result is a frame of requests that another store can execute as it is,
- * digests, or the puts of a backup. See `docs/internals/protocol.md#walks`.
+ * digests, or the puts of a backup. See `docs/internals/formats.md#walks`.
  *
  *   0 output u8 | 1 in use only u8 | 2 databases u16 | 4 unsharded u16 | 6 ranges u16
  *   8 changed since u32 | 12 bytes of the mask u16 | 14 leaf bits u16 | 16 version u64

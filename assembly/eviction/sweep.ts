@@ -5,6 +5,9 @@
  * expired items. A sample precedes evictions, so that a burst of expiries is noticed at once.
  * With replication the host's sweep leaves expiry tombstones (`itemStatus.ts`); the low-memory
  * sweep does not. With a disk tier it also checkpoints idle trees (`checkpoint.ts`).
+ *
+ * A write that its quota would refuse sweeps until it has room, in slices between which other
+ * connections are served. It is refused when the lane has used up its allowance for that work.
  */
 import {
   COUNTER_DELETED_ADDED, COUNTER_ITEMS_ADDED, COUNTER_TOMBSTONES_ADDED, countItems, countTotal,

@@ -1,6 +1,10 @@
 /**
  * Decodes a batch of requests and prefetches their buckets and items: passes 1 to 4 of
  * `execute.ts`. The results go into one slot per request (`slot.ts`).
+ *
+ * The loops that prefetch contain only loads, and must cover every line that will be read later.
+ * Each link of a chain that has to be followed stalls the whole batch. Prefetching the memory for
+ * new items, or only the first line of a bucket, gains nothing, and batches of 32 are no faster.
  */
 import { L_BATCH, laneAt, policy } from "../base/layout";
 import { POLICY_S3FIFO, POLICY_TINYLFU } from "../base/policyKind";

@@ -8,6 +8,9 @@
  * falls back to `dispatch.ts`, so both paths give the same responses.
  *
  * Each condition is a separate `if`, because V8 materializes `a || b` before branching on it.
+ *
+ * A new flag, level or namespace takes the general path by itself. A new kind of item must be added
+ * to `ITEM_SPECIAL_FLAGS`.
  */
 import { copyBytes, difference } from "../base/bytes";
 import { COUNTER_GET_MISS, COUNTER_GET_OK, COUNTER_SET_OK, count } from "../base/counters";

@@ -1,5 +1,5 @@
 /**
- * The deadlines of a stored hash whose fields expire (ADR 83). Its elements are ordered like those
+ * The deadlines of a stored hash whose fields expire. Its elements are ordered like those
  * of a sorted set. The score is the deadline in Unix ms, or infinity, so expired fields come first.
  *
  * These functions need neither scratch space nor the open collection, so they can run in the middle

@@ -21,7 +21,7 @@
  *
  * The base version is that of the key's last whole record in the feed.
  *
- * `docs/internals/concurrency.md` lists the invariants that make reclaiming nodes safe.
+ * `docs/internals/store.md#trees` lists the invariants that make reclaiming nodes safe.
  */
 import { valueBytesMax } from "../base/layout";
 import {

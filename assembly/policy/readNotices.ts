@@ -1,10 +1,15 @@
 /**
- * Lists the keys whose reads the other owners must learn of, or they would evict them as unread
- * (docs/adr/0072-owners-learn-of-reads.md). Each lane has a buffer after the eviction watermarks,
- * which the host empties. No thread waits: a notice that does not fit is dropped.
+ * Lists the keys whose reads the other owners must learn of, or they would evict them as unread.
+ * Each lane has a buffer after the eviction watermarks, which the host empties. No thread waits: a
+ * notice that does not fit is dropped.
  *
  *   buffer   0 bytes of notices u32; NOTICE_BUFFER_BYTES while the host copies them | 4 notices
  *   notice   as in a page of `scan.ts`: key length u16 | key | version u64 | usage u32
+ *
+ * A hit is reported if it changes the item's policy state, which most hits do not. LRU and LFU send
+ * at most eight for each new key, because their states also change in a cache that evicts nothing.
+ * A notice carries the item's usage, and the receiver raises its own to that. To count it as a hit
+ * would add up the notices of several owners.
  */
 import { copyBytes } from "../base/bytes";
 import { COUNTER_EVICTED_POLICY, countTotal } from "../base/counters";

@@ -1,5 +1,5 @@
 /**
- * Keyspace events (docs/internals/concurrency.md#keyspace-events). The host queues them
+ * Keyspace events (docs/internals/store.md#keyspace-events). The host queues them
  * in the order of the calls, for all threads and arenas. A merge raises none: it is a copy.
  *
  * Nothing else indexes expiry times. So while `expired` events are on, each range of the table has

@@ -1,5 +1,5 @@
 /**
- * The keys on which blocked commands wait (docs/internals/concurrency.md#waiters).
+ * The keys on which blocked commands wait (docs/internals/store.md#waiters).
  *
  * Each thread keeps its own queues, and publishes here the length of each and the ticket of its
  * first waiter. It is the turn of the lowest ticket while the key has the awaited type. Only its

@@ -1,18 +1,14 @@
 /**
  * Generated tables in Markdown pages. Each sits between two markers that name it:
  *
- *     <!-- table: scale -->
+ *     <!-- table: peers -->
  *     …
- *     <!-- end: scale -->
+ *     <!-- end: peers -->
  */
 import type { Published } from './published.js';
 
 /** The pages that contain generated tables. */
-export const PAGES = [
-  'README.md',
-  'docs/reference/benchmarks.md',
-  'docs/internals/memory.md',
-] as const;
+export const PAGES = ['README.md', 'docs/reference/benchmarks.md'] as const;
 
 const TABLE = /(<!-- table: ([\w-]+) -->\n)[\s\S]*?(<!-- end: \2 -->)/g;
 
@@ -42,10 +38,13 @@ export function markdownTable(
   return [head, rule, ...lines].map((cells) => `| ${cells.join(' | ')} |`).join('\n');
 }
 
-/** The line below a table: its legend, and where and when it was measured. */
-export function caption({ about }: Published, legend: string): string {
-  const day = about.takenAt.slice(0, 10);
-  const machine = `${about.cores} × ${about.cpu}`;
+function runText({ about }: Published): string {
   const install = about.isInstalled ? ', the npm package' : '';
-  return `<sub>${legend}. ${machine}, Node ${about.node.slice(1)}${install}, ${day}.</sub>`;
+  const day = about.takenAt.slice(0, 10);
+  return `${about.cores} × ${about.cpu}, Node ${about.node.slice(1)}${install}, ${day}`;
+}
+
+/** The line below a table: its legend, and where and when its results were measured. */
+export function caption(legend: string, results: readonly Published[]): string {
+  return `<sub>${legend}. ${[...new Set(results.map(runText))].join('; ')}.</sub>`;
 }

@@ -15,7 +15,7 @@ export interface Published<R = unknown> {
   readonly rows: readonly R[];
 }
 
-/** The fields that determine whether and where a row is published. */
+/** The fields that determine whether a row is published. */
 interface RowTags {
   readonly system?: string;
   readonly server?: string;
@@ -27,7 +27,6 @@ const FILES = [
   'peers',
   'commands',
   'memory',
-  'trace',
   'trace-peers',
   'log',
   'tier',
@@ -35,16 +34,8 @@ const FILES = [
   'cluster-large',
   'jobs',
   'threads',
-  'arenas',
-  'collections',
-  'compression',
-  'forwarding',
-  'http',
   'plain-client',
   'everyday',
-  'redis-cluster',
-  'scale',
-  'tracing',
 ];
 
 function publishedFile(name: string): string {
@@ -75,10 +66,9 @@ function readLocal(file: string): Published<RowTags> | undefined {
   };
 }
 
-/** Parts that can run separately are published separately, so one does not erase the other. */
-function publishedNameOf(file: string, { bench }: RowTags): string {
-  if (bench === 'member') return bench;
-  return file === 'memory' && bench !== 'overhead' ? 'live' : file;
+/** Of the parts of `memory`, only `overhead` has a table. */
+function isPublished(file: string, { system, bench }: RowTags): boolean {
+  return system !== 'baseline' && (file !== 'memory' || bench === 'overhead');
 }
 
 function otherReleasesOf({ rows }: Published<RowTags>): string {
@@ -100,11 +90,8 @@ export function publishMeasured(): string[] {
           'measure it against the releases in bench/lib/currentPeers.ts, or delete it',
       );
     }
-    const all = results.rows.filter(({ system }) => system !== 'baseline');
-    return [...new Set(all.map((row) => publishedNameOf(file, row)))].map((name) => {
-      const rows = all.filter((row) => publishedNameOf(file, row) === name);
-      return { name, about: results.about, rows };
-    });
+    const rows = results.rows.filter((row) => isPublished(file, row));
+    return rows.length === 0 ? [] : [{ name: file, about: results.about, rows }];
   });
   for (const { name, ...results } of measured) publish(name, results);
   return measured.map(({ name }) => name);

@@ -1,4 +1,4 @@
-/** The table of the README, which takes figures from several benchmarks of one build. */
+/** The tables that pick single figures from the benchmarks, among them that of the README. */
 import { type Row, rateText } from '../lib/report.js';
 import { caption, markdownTable } from './page.js';
 import { readPublished } from './published.js';
@@ -12,6 +12,7 @@ const CPU: Measure = {
   of: (row) => row.cpuUsPerOp,
   text: (us) => `${us.toFixed(us < 10 ? 2 : 0)} µs`,
 };
+const RATE: Measure = { of: (row) => row.opsPerSecond, text: rateText };
 const MS: Measure = { of: (row) => row.p50Us, text: (us) => `${(us / 1e3).toFixed(1)} ms` };
 const SECONDS: Measure = { of: (row) => row.p50Us, text: (us) => `${(us / 1e6).toFixed(1)} s` };
 
@@ -60,5 +61,49 @@ export function summaryTable(): string {
   const head = ['', 'Orlop', redis, 'ratio', '`npm run bench --`'];
   const legend = 'Medians of alternating rounds, on two cores that the servers share with the load';
   const table = markdownTable(head, LINES.map(cellsOf));
-  return [table, threadsSentence(), caption(readPublished('peers'), legend)].join('\n\n');
+  return [table, threadsSentence(), caption(legend, [readPublished('peers')])].join('\n\n');
+}
+
+const RESTARTS: readonly Line[] = [
+  ['p99 latency in the steady state', 'cluster-large', /steady$/, MS],
+  ['time until a restarted node is healthy', 'cluster-large', /restart$/, SECONDS],
+  ['time until a fourth node has joined', 'cluster-large', /join$/, SECONDS],
+  ['p99.9 latency during the restart or the join', 'cluster-large', /tail$/, MS],
+];
+
+export function restartsTable(): string {
+  const redis = rowOf('cluster-large', /./, 'redis').server ?? 'Redis';
+  const lines = RESTARTS.map((line) => cellsOf(line).slice(0, -1));
+  const table = markdownTable(['', 'Orlop', redis, 'ratio'], lines);
+  return `${table}\n\n${caption('Medians of the rounds', [readPublished('cluster-large')])}`;
+}
+
+/** A `Line`, and the scenario of the same benchmark without that choice. */
+type Choice = readonly [...Line, without: RegExp];
+
+const CHOICES: readonly Choice[] = [
+  ['a second thread: Redis commands a second', 'threads', / SETs, 2 /, RATE, / SETs, 1 /],
+  ['three copies: CPU per request', 'cluster', /3 replicas$/, CPU, /1 node$/],
+  ['a data log: CPU per request', 'log', /everysec$/, CPU, /^log depth 64, no persistence$/],
+  [
+    '`--fsync always`: requests a second, without pipelining',
+    'log',
+    / 50 connections, depth 1, fsync always$/,
+    RATE,
+    / 50 connections, depth 1, no persistence$/,
+  ],
+  ['a disk tier: CPU per read from memory', 'tier', /with tier$/, CPU, /no tier$/],
+  ['a single read from disk, against those pipelined ones', 'tier', /uncached$/, CPU, /no tier$/],
+];
+
+export function ratiosTable(): string {
+  const lines = CHOICES.map(([title, bench, scenario, { of, text }, without]) => {
+    const figureOf = (pattern: RegExp): number => of(rowOf(bench, pattern, 'orlop')) ?? Number.NaN;
+    const [chosen, plain] = [figureOf(scenario), figureOf(without)];
+    const command = bench === 'cluster' ? 'cluster replication' : bench;
+    return [title, text(chosen), text(plain), (chosen / plain).toFixed(2), `\`${command}\``];
+  });
+  const table = markdownTable(['', 'with', 'without', 'ratio', '`npm run bench --`'], lines);
+  const results = CHOICES.map(([, bench]) => readPublished(bench));
+  return `${table}\n\n${caption('Medians of the rounds', results)}`;
 }

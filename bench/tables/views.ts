@@ -1,13 +1,12 @@
 /** Renders each table in the documentation from the published results. */
 
 import { type Row, rateText } from '../lib/report.js';
-import type { MemberRow, MemoryRow } from '../memory/rows.js';
+import type { MemoryRow } from '../memory/rows.js';
 import { PIPELINED, SCENARIOS } from '../server/scenarios.js';
 import { labelOf, type MemoryRow as PeerMisses } from '../trace/peers/equalMemory.js';
-import type { TraceRow } from '../trace/point.js';
 import { caption, markdownTable } from './page.js';
 import { readPublished } from './published.js';
-import { summaryTable } from './summary.js';
+import { ratiosTable, restartsTable, summaryTable } from './summary.js';
 
 type View = () => string;
 
@@ -15,7 +14,7 @@ const MISSING = '–';
 
 /** States the unit, and the machine and date of the measurement. */
 function withCaption(name: string, tableText: string, legend: string): string {
-  return `${tableText}\n\n${caption(readPublished(name), legend)}`;
+  return `${tableText}\n\n${caption(legend, [readPublished(name)])}`;
 }
 
 const rate = (row: Row | undefined): string =>
@@ -85,85 +84,10 @@ const commands = cpuView('commands', (workload) =>
   ),
 );
 
-const SCALE = /^scale (.*), frames of (\d+), (\d+) threads?$/;
-
-/** Throughput on one and two threads, with 64 requests per frame. */
-const scale: View = () => {
-  const { rows } = readPublished<Row>('scale');
-  const found = new Map<string, Map<string, number>>();
-  for (const { scenario, opsPerSecond } of rows) {
-    const [, work = '', perFrame, threads = ''] = SCALE.exec(scenario) ?? [];
-    if (perFrame !== '64') continue;
-    const of = found.get(work) ?? new Map<string, number>();
-    found.set(work, of.set(threads, opsPerSecond));
-  }
-  const lines = [...found].map(([work, of]) => {
-    const single = of.get('1') ?? Number.NaN;
-    const dual = of.get('2') ?? Number.NaN;
-    return [work, rateText(single), rateText(dual), times(dual, single)];
-  });
-  const head = ['operation', '1 thread', '2 threads', 'speedup'];
-  return withCaption('scale', markdownTable(head, lines), 'Operations per second');
-};
-
-/** Throughput, latency percentiles and server CPU time for each row of a benchmark. */
-function latencyView(name: string): View {
-  return () => {
-    const { rows } = readPublished<Row>(name);
-    const us = (value: number | null): string =>
-      value === null ? MISSING : `${value.toFixed(0)} µs`;
-    const isComparison = serversOf(rows).length > 1;
-    const lines = rows.map((row) => [
-      row.scenario.slice(name.length + 1),
-      ...(isComparison ? [row.server ?? row.system] : []),
-      rate(row),
-      us(row.p50Us),
-      us(row.p99Us),
-      us(row.p999Us),
-      cpuText(row),
-    ]);
-    const labels = isComparison ? ['scenario', 'server'] : ['scenario'];
-    const head = [...labels, 'throughput', 'p50', 'p99', 'p99.9', 'server CPU'];
-    const legend = 'Operations per second, latencies, and CPU time per operation';
-    return withCaption(name, markdownTable(head, lines), legend);
-  };
-}
-
-const LOG_LOAD = /^log (50 connections, .*|depth 64), (fsync \w+)$/;
-
-/** The throughput of each server with a data log, on 50 connections. */
-const logThroughput: View = () => {
-  const rows = readPublished<Row>('log').rows.filter(({ scenario }) => LOG_LOAD.test(scenario));
-  const servers = serversOf(rows);
-  const lines = [...new Set(rows.map(({ scenario }) => scenario))].map((scenario) => [
-    scenario.replace(/^log (50 connections, )?/, ''),
-    ...servers.map((server) =>
-      rate(rows.find((row) => row.server === server && row.scenario === scenario)),
-    ),
-  ]);
-  return withCaption('log', markdownTable(['load', ...servers], lines), 'Operations per second');
-};
-
-const ARENAS = /^arenas (.*), frames of (\d+), (\d+) arenas?$/;
-
-/** CPU time per operation by number of arenas. */
-const arenas: View = () => {
-  const { rows } = readPublished<Row>('arenas');
-  const found = new Map<string, string[]>();
-  for (const { scenario, cpuUsPerOp } of rows) {
-    const [, work = '', perFrame = ''] = ARENAS.exec(scenario) ?? [];
-    const key = `${work}, frames of ${perFrame}`;
-    found.set(key, [...(found.get(key) ?? []), `${((cpuUsPerOp ?? 0) * 1000).toFixed(0)} ns`]);
-  }
-  const count = Math.max(...[...found.values()].map((cells) => cells.length));
-  const head = Array.from({ length: count }, (_, i) => `${i + 1} arena${i === 0 ? '' : 's'}`);
-  const lines = [...found].map(([work, cells]) => [work, ...cells]);
-  return withCaption(
-    'arenas',
-    markdownTable(['operation', ...head], lines),
-    'CPU time per operation',
-  );
-};
+/** The means over many commands, and a few common rows. */
+const plainClient = cpuView('plain-client', (workload) =>
+  /geometric mean$|: (GET|SET)$|^MGET of|rate limiter$/.test(workload),
+);
 
 type OverheadRow = Extract<MemoryRow, { bench: 'overhead' }>;
 
@@ -188,62 +112,6 @@ const memory: View = () => {
     'Bytes per item beyond key and value, by resident memory (self-reported in brackets)';
   const head = ['value', 'Orlop, full cache', ...servers];
   return withCaption('memory', markdownTable(head, lines), legend);
-};
-
-type LiveRow = Extract<MemoryRow, { bench: 'live' }>;
-
-/** The fraction of memory that holds live data after churn. */
-const live: View = () => {
-  const { rows } = readPublished<MemoryRow>('live');
-  const lines = rows
-    .filter((row): row is LiveRow => row.bench === 'live')
-    .map((row) => [row.mix, row.through, `${(row.liveShare * 100).toFixed(1)} %`]);
-  return withCaption(
-    'live',
-    markdownTable(['value sizes', 'measured on', 'live data'], lines),
-    'Share of the segment memory',
-  );
-};
-
-const member: View = () => {
-  const lines = readPublished<MemberRow>('member').rows.flatMap((row) => [
-    ['as the load ends', `${row.loadedMib}`],
-    ['20 s later', `${row.restedMib}`],
-  ]);
-  return withCaption(
-    'member',
-    markdownTable(['after writes of 20 KB values', 'MiB beyond `--memory 64mb`'], lines),
-    'Resident memory of the largest of three full members, with no container limit',
-  );
-};
-
-function deviation({ misses, referenceMisses }: TraceRow): string {
-  const part = (misses / referenceMisses - 1) * 100;
-  return `${part < 0 ? '−' : '+'}${Math.abs(part).toFixed(2)} %`;
-}
-
-/** Miss ratio by policy, with the deviation from the exact simulation on one and two threads. */
-const trace: View = () => {
-  const { rows } = readPublished<TraceRow>('trace');
-  const policies = [...new Set(rows.map(({ policy }) => policy))];
-  const points = [...new Set(rows.map((row) => `${row.trace ?? ''} @ ${row.capacity}`))];
-  const lines = points.map((point) => [
-    point,
-    ...policies.map((policy) => {
-      const cell = rows.filter(
-        (row) => row.policy === policy && `${row.trace ?? ''} @ ${row.capacity}` === point,
-      );
-      const [first] = cell;
-      if (first === undefined) return MISSING;
-      const ratio = ((first.misses / first.requests) * 100).toFixed(2);
-      return `${ratio} % (${cell.map(deviation).join(', ')})`;
-    }),
-  ]);
-  return withCaption(
-    'trace',
-    markdownTable(['trace @ capacity', ...policies], lines),
-    'Misses as a share of the requests; capacities in items',
-  );
 };
 
 const percentOf = (part: number): string => `${(part * 100).toFixed(1)} %`;
@@ -288,51 +156,17 @@ const tracePeers: View = () => {
   );
 };
 
-const compression: View = () => {
-  const { rows } = readPublished<Row>('compression');
-  const nameOf = ({ scenario }: Row): string => scenario.replace(/^compression |,.*/g, '');
-  const lines = [...new Set(rows.map(nameOf))].map((name) => {
-    const own = rows.filter((row) => nameOf(row) === name);
-    const [plain = 0, gzip = 0] = own.map(({ bytes }) => bytes);
-    const costs = own.map(({ cpuUsPerOp }) => `${cpuUsPerOp?.toFixed(0)} µs`);
-    return [name, `${plain}`, `${gzip}`, `${Math.round(100 * (1 - gzip / plain))} %`, ...costs];
-  });
-  const head = ['value', 'bytes', 'with gzip', 'saved', 'set', 'with gzip', 'get', 'with gzip'];
-  return withCaption('compression', markdownTable(head, lines), 'Client CPU time per call');
-};
-
-const tracing: View = () => {
-  const { rows } = readPublished<Row>('tracing');
-  const lines = rows.map((row) => [row.scenario.replace('tracing ', ''), cpuText(row)]);
-  return withCaption('tracing', markdownTable(['call', 'CPU'], lines), 'Client CPU time per call');
-};
-
 const VIEWS: Readonly<Record<string, View>> = {
   summary: summaryTable,
   peers,
   commands,
-  collections: cpuView('collections'),
-  forwarding: cpuView('forwarding'),
-  'plain-client': cpuView('plain-client', (workload) => !workload.startsWith('other: ')),
+  'plain-client': plainClient,
   everyday: cpuView('everyday'),
   jobs: cpuView('jobs'),
-  'redis-cluster': cpuView('redis-cluster'),
-  scale,
-  http: latencyView('http'),
-  'http-cpu': cpuView('http'),
-  load: latencyView('load'),
-  log: latencyView('log'),
-  'log-throughput': logThroughput,
-  tier: latencyView('tier'),
-  cluster: latencyView('cluster'),
-  compression,
-  tracing,
-  arenas,
   memory,
-  live,
-  member,
-  trace,
   'trace-peers': tracePeers,
+  'cluster-large': restartsTable,
+  ratios: ratiosTable,
 };
 
 /** Renders a table as Markdown. Throws if the name is unknown or its results are not published. */

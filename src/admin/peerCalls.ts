@@ -3,6 +3,9 @@
  * any rate, which the gossip RPC could not bear without delaying probes and leases.
  *
  *   main thread ─▶ its forwarder ── PEER_CALL ──▶ a thread of the peer ─▶ the peer's main thread
+ *
+ * The value is the JSON `{"name", "args"}`. The response is OK with the result as JSON, which is
+ * `null` for an unknown method, or BUSY if too many operations wait.
  */
 import type { Clock } from '../base/clock.js';
 import type { ClusterNode } from '../cluster/clusterNode.js';

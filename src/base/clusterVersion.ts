@@ -1,7 +1,7 @@
 /**
  * The cluster version: the generation of formats and commands that a cluster uses, as in etcd and
  * Hazelcast. A release supports a range of versions and behaves as the cluster's, so members of
- * different releases understand each other until an operator raises it. See ADR 68.
+ * different releases understand each other until an operator raises it.
  */
 import { InputError } from './errors.js';
 import { VERSION } from './version.js';

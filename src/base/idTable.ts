@@ -9,7 +9,7 @@ function emptySlots<T>(count: number): (T | undefined)[] {
 /**
  * A direct-mapped table of short-lived items with nearly consecutive 32-bit ids. A `Map` costs
  * several times as much, and a long-lived one retains its deleted entries
- * (docs/internals/performance.md).
+ * (`pipeline/tierReads.ts`).
  */
 export class IdTable<T extends { readonly id: number }> {
   #slots = emptySlots<T>(INITIAL_SLOTS);

@@ -1,6 +1,6 @@
 /**
- * Helpers that change no behavior, and only make V8 run the code faster. Their measurements are in
- * docs/internals/performance.md.
+ * Helpers that change no behavior, and only make V8 run the code faster. One that gains less than 3
+ * % is not worth keeping.
  */
 
 const samples = new WeakMap<object, object>();

@@ -1,4 +1,4 @@
-/** Non-default V8 flags for a serving process; see docs/internals/performance.md. */
+/** Non-default V8 flags for a serving process. They only save time or memory. */
 import { setFlagsFromString } from 'node:v8';
 
 /**

@@ -2,6 +2,9 @@
  * Packs requests into frames. Requests are appended to one buffer, which is sent at the end of the
  * tick or when it reaches the target frame size. The buffer is reused, because a socket has copied
  * the data by the time `send` returns.
+ *
+ * Much of a small call's cost is that of its frame, so the calls of a tick reach each node in one.
+ * A second frame lets the client and the node overlap, but costs each about a third more CPU time.
  */
 import { isPubSub, isWatch } from '../protocol/commands.js';
 import { TooLargeError } from '../protocol/errors.js';

@@ -1,5 +1,5 @@
 /**
- * Active expiry of hash fields (ADR 83). The master of a key removes them with an ordinary call, so
+ * Active expiry of hash fields. The master of a key removes them with an ordinary call, so
  * the change is logged, replicated and reported like a client's. Other copies only hide them.
  */
 import { alignedDelayMs } from '../base/alignedTimers.js';

@@ -1,6 +1,6 @@
 /**
  * Collects a thread's garbage earlier than V8 would, and returns the memory after a load. V8 lets
- * 32 MiB of dead buffers pile up in each thread, and keeps its peak for minutes. See ADR 23.
+ * 32 MiB of dead buffers pile up in each thread, and keeps its peak for minutes.
  */
 import { PerformanceObserver, performance } from 'node:perf_hooks';
 import { getHeapStatistics } from 'node:v8';

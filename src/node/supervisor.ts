@@ -8,7 +8,11 @@
  *
  * A thread that stops answering pings is stuck: it gets no new sockets, and the node reports itself
  * as not live until the thread answers again. A failed thread that is also stuck can never be
- * replaced, so the node exits. See ADR 9.
+ * replaced, so the node exits.
+ *
+ * A stuck thread is not terminated: it may only be slow, and terminating one with open sockets of
+ * uWebSockets.js aborts the process. Pings are counted instead of time, so that a paused process
+ * has no stuck thread.
  */
 
 import { type MessagePort, Worker } from 'node:worker_threads';

@@ -197,7 +197,7 @@ export class TierReads {
     if (this.#diskReads.get(diskRead.name) !== diskRead) return;
     this.#diskReads.delete(diskRead.name);
     // V8 links each outgrown table of a Map to its successor. Once one is in the old generation, no
-    // scavenge frees anything that has been in the map since (docs/internals/performance.md).
+    // scavenge frees anything that has been in the map since.
     if (this.#diskReads.size === 0) this.#diskReads = new Map();
   }
 

@@ -1,4 +1,4 @@
-/** The requests of leases, and the response to LEASE (`docs/internals/protocol.md`). */
+/** The requests of leases, and the response to LEASE (`docs/internals/formats.md`). */
 import type { Key } from './apiTypes.js';
 import { errorOfStatus } from './errors.js';
 import { newRequest, type Request } from './request.js';

@@ -1,6 +1,6 @@
 /**
  * MessagePack through msgpackr, with three extension types for values that msgpackr would alter.
- * `docs/internals/protocol.md` specifies them. Values must pass `toPackable` before `pack`.
+ * `docs/internals/formats.md` specifies them. Values must pass `toPackable` before `pack`.
  */
 import { addExtension, clearSource, Packr } from 'msgpackr';
 import { asBufferInNode, copyBytes, isShared } from './bytes.js';

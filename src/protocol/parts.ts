@@ -1,7 +1,7 @@
 /**
  * The parts in which a collection above the largest value is copied. A GET reads them from a
  * snapshot, and a SET or MERGE writes them. The last has no elements, and makes the others visible.
- * See `docs/internals/protocol.md#parts`.
+ * See `docs/internals/formats.md#parts`.
  *
  *   0 series u64 | 8 number of elements in the earlier parts u32 | 12 a packed value
  */

@@ -1,4 +1,4 @@
-/** SCAN in the strong keyspace, which lists keys or held locks (`docs/internals/protocol.md`). */
+/** SCAN in the strong keyspace, which lists keys or held locks (`docs/internals/formats.md`). */
 import type { Key, ScanOptions } from './apiTypes.js';
 import { copyBytes } from './bytes.js';
 import { InvalidArgumentError, ProtocolError } from './errors.js';

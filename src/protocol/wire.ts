@@ -1,6 +1,6 @@
 /**
  * Constants of wire protocol version 1. `docs/reference/wire.md` and
- * `docs/internals/protocol.md` are the specification, and tests check their vectors.
+ * `docs/internals/formats.md` are the specification, and tests check their vectors.
  * All integers are little-endian.
  *
  * A request is a header, the optional fields whose flags are set, the key, and the value:
@@ -23,7 +23,7 @@
 export const PROTOCOL_VERSION = 1;
 /** The WebSocket subprotocol, required by both sides. */
 export const SUBPROTOCOL = 'orlop.v1';
-/** Offered in the TLS handshake by a client that will open a WebSocket (ADR 40). */
+/** Offered in the TLS handshake by a client that will open a WebSocket. */
 export const ALPN_PROTOCOLS: readonly string[] = ['http/1.1', SUBPROTOCOL];
 /** The URL path of the WebSocket endpoint. */
 export const SOCKET_PATH = '/v1';

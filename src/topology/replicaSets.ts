@@ -1,6 +1,6 @@
 /**
  * The roles and quorums of a durable partition's owners, which follow from the topology alone.
- * docs/internals/durable.md has the protocol.
+ * docs/internals/cluster.md#quorums has the protocol.
  *
  * A write needs a majority of all owners, and a takeover the answers of a majority that has kept
  * its data. So the two always have an owner in common. Two owners are the exception, because one

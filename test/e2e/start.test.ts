@@ -1,4 +1,4 @@
-/** Keeps the start of a node and of a command small; see ADR 23. */
+/** Keeps the start of a node and of a command small. */
 import { readFileSync } from 'node:fs';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { packageFile } from '../../src/base/packageRoot.js';

@@ -1,5 +1,5 @@
 /**
- * Plants a bug against each invariant of trees (`docs/internals/concurrency.md`), and one in the
+ * Plants a bug against each invariant of trees (`docs/internals/store.md`), and one in the
  * check of an edit record's digest. All are compiled into one core, and a word of the arena's
  * header selects one.
  */

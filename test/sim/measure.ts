@@ -1,5 +1,5 @@
 /**
- * Prints the failure detection and join propagation times quoted in docs/internals/membership.md.
+ * Prints the failure detection and join propagation times of gossip.
  */
 import {
   measureDetection,

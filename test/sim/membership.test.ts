@@ -1,5 +1,5 @@
 /**
- * Membership in virtual time: the guarantees of docs/internals/membership.md, and random faults.
+ * Membership in virtual time: how fast and how surely it detects failures, and random faults.
  */
 
 import { describe, expect, it } from 'vitest';

@@ -39,20 +39,22 @@ describe('the Markdown pages', () => {
   });
 });
 
-describe('the indexes', () => {
-  it('list every decision record once, under its title', () => {
-    const records = sourcesMatching(/^docs\/adr\/\d.*\.md$/).map(
-      ({ path, text }) => `- [${text.slice(2, text.indexOf('\n'))}](${posix.basename(path)})`,
-    );
-    expect(matchesIn('docs/adr/README.md', /^- .*/gm).sort()).toEqual(records.sort());
-  });
-
-  it('list every guide', () => {
+describe('the index', () => {
+  it('lists every page', () => {
     const { text } = sourceAt('docs/README.md');
-    const guides = sourcesMatching(/^docs\/guides\/.*\.md$/).map(({ path }) => path);
-    expect(guides.filter((path) => !text.includes(`(${posix.relative('docs', path)})`))).toEqual(
-      [],
+    const paths = sourcesMatching(/^docs\/(?!README).*\.md$/).map(({ path }) => path);
+    expect(paths.filter((path) => !text.includes(`(${posix.relative('docs', path)})`))).toEqual([]);
+  });
+});
+
+describe('the pages for developers', () => {
+  it('name only source files that exist', () => {
+    const paths = sourcesMatching(/\.(ts|mjs|pml|md)$/).map(({ path }) => `/${path}`);
+    const names = sourcesMatching(/^(docs\/internals\/.*|CONTRIBUTING)\.md$/).flatMap(({ path }) =>
+      matchesIn(path, /(?<=`(\.\.\/)?)\w[\w/.-]*\.(ts|mjs|md)(?=`)/g),
     );
+    expect(names).toContain('src/pipeline/pipeline.ts');
+    expect(names.filter((name) => !paths.some((path) => path.endsWith(`/${name}`)))).toEqual([]);
   });
 });
 

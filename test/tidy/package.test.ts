@@ -65,7 +65,7 @@ describe('the package', () => {
 });
 
 describe('the record of third-party dependencies', () => {
-  const { text } = sourceAt('docs/adr/0007-third-party-dependencies.md');
+  const { text } = sourceAt('docs/internals/decisions.md');
 
   /** The backticked names in the first cells of the table under `heading`. */
   function packagesUnder(heading: string): string[] {

@@ -104,7 +104,7 @@ describe('the vectors and the specification have', () => {
   });
 
   it('every field of a topology', () => {
-    const vectors = vectorsOf('configuration', ['internals/cluster.md']);
+    const vectors = vectorsOf('configuration', ['test/unit/topology/vectors.md']);
     const shown = keysOf(vectors.map((vector) => decodeTopology(bytesOf(vector))));
     expect(without(propertiesIn('src/topology/topology.ts'), shown)).toEqual([]);
   });
@@ -112,7 +112,7 @@ describe('the vectors and the specification have', () => {
   it('every flag of a topology', () => {
     const { text } = sourceAt('src/topology/topologyCodec.ts');
     const bits = [...text.matchAll(/^const \w+ = 1 << (\d+);$/gm)].map(([, bit]) => bit);
-    const page = sourceAt('docs/internals/protocol.md').text;
+    const page = sourceAt('docs/internals/formats.md').text;
     const section = /^### topology$(.*?)^### /ms.exec(page)?.[1] ?? '';
     const described = [...section.matchAll(/\bbit (\d+)/gi)].map(([, bit]) => bit);
     expect(described.sort()).toEqual(bits.sort());

@@ -1,6 +1,10 @@
 /**
  * Restarts, a join and a backup with millions of keys, and what a client notices of them, against
  * a Redis primary with two replicas. Loading takes long, so the events of a round share a cluster.
+ *
+ * Each time runs from the signal until every node is healthy, or until the Redis replica has caught
+ * up. Meanwhile a client sends 2,000 requests a second to a node that stays up, and its latency
+ * counts from when a request was due.
  */
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';

@@ -2,6 +2,9 @@
  * Measures the data log's cost under a load of 90 % GET and 10 % SET, compared with a node without
  * persistence and with the AOF of Redis and Valkey. All servers hold the same keys and alternate in
  * each round, so that drift in machine speed affects all of them alike.
+ *
+ * Redis syncs before it sends any response of an iteration of its event loop. Orlop syncs on
+ * another thread and does not delay plain reads, so its lead grows with the time of a sync.
  */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { join } from 'node:path';

@@ -7,6 +7,9 @@
  *
  * A member's address must lead to that member. Only a seed URL can lead to a new cluster: a cluster
  * that restarts without saved state has a new id, and a new client would find it there too.
+ *
+ * An owner that is unreachable, or has been silent for 250 ms with responses outstanding, is tried
+ * last. A read without a response by then is also sent to a second owner.
  */
 import type { Clock } from '../../base/clock.js';
 import { messageOf } from '../../base/errors.js';

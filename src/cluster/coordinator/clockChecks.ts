@@ -1,6 +1,10 @@
 /**
  * The coordinator's clock checks: responds to a peer's CLOCK request, rejects replicated writes
  * with future timestamps, and rejects CLEAR while this node's clock skew exceeds the limit.
+ *
+ * The response to CLOCK has the node's time in Unix ms as VERSION, and the highest version that it
+ * knows as its value, a u64. A FUTURE_TIMESTAMP has the lowest version that is not accepted yet as
+ * VERSION.
  */
 import type { Session } from '../../pipeline/session.js';
 import type { RequestReader } from '../../protocol/requestReader.js';

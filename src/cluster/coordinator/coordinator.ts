@@ -16,7 +16,7 @@
  *
  * A peer's request is never forwarded again, because two nodes with different topologies could
  * bounce it between them. On a single node, frames pass through without being parsed.
- * `docs/internals/requests.md` ("Order of requests") lists all places where a request can wait.
+ * `docs/internals/cluster.md#order-of-requests` lists all places where a request can wait.
  */
 
 import { copyInto } from '../../base/byteRanges.js';

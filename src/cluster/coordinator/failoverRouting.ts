@@ -9,6 +9,9 @@
  *
  * A write that has had no response is never sent again. It may have run, and other clients may have
  * replaced it since, perhaps with writes that only the failed node has.
+ *
+ * Nor can it run long afterwards: the core runs a peer's call only under the lease, and a node that
+ * has stood still drops the writes of the connections that were closed meanwhile.
  */
 
 import { routingSlotOf } from '../../base/slot.js';

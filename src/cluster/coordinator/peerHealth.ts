@@ -6,6 +6,9 @@
  *    └─── link failed ─▶ doubtful ─┬ another member reaches it ─▶ indirect ─▶ up
  *                                  └ none does ─▶ down ─▶ doubtful, until it has the writes ─▶ up
  *                                                         that other owners took in its place
+ *
+ * A peer is `down` only once the measured spread of the members' clocks has passed, so that a write
+ * at another owner wins over its last ones.
  */
 import { requestFrame } from '../../protocol/request.js';
 import type { Watermark } from '../../protocol/sessionToken.js';

@@ -4,6 +4,14 @@
  * FOR_MASTER starts a frame whose requests must all run on the masters of their keys, as those of a
  * Redis client do. INDIRECT carries a request for a third node, to which the sender's own link has
  * failed, like an indirect ping in SWIM. No other owner could stand in for a master that is alive.
+ *
+ * FOR_MASTER has no key, value or response. The receiver responds NOT_MASTER to a request for a key
+ * that it does not serve as the master, and changes nothing.
+ *
+ * INDIRECT has the third node's name as its key, and one request as its value. That request's
+ * response returns under the id of the INDIRECT. It is NO_MASTER if the receiver's link has failed
+ * too, OUTCOME_UNKNOWN if a write gets no response, and NOT_MASTER if the link is silent or a read
+ * gets none.
  */
 import { responseWithId } from '../../pipeline/responses.js';
 import type { Session } from '../../pipeline/session.js';

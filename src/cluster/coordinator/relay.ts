@@ -10,7 +10,8 @@
  * The calls that the Redis port has sorted by peer are relayed as batches, without an object for
  * each. They get their objects in the same cases, and if their responses are out of order.
  *
- * See docs/adr/0033-how-the-coordinator-writes-reads-and-forwards.md.
+ * A failed request is retried only if it has had no effect, and no later write of its key may have
+ * run. A read of one key is retried even so, and counts if the key is then still older than it.
  */
 import { ignore } from '../../base/ignore.js';
 import { invariant } from '../../base/invariant.js';

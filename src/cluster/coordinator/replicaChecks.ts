@@ -12,6 +12,9 @@
  * An acknowledged round says nothing about writes that were dropped from the stream. So once in
  * each stream generation, the replica itself has to confirm a watermark (`readYourWrites.ts`),
  * which it does only after it has repaired them.
+ *
+ * The response to CHECK_REPLICA is OK, TIMEOUT if the answer is not known after a short wait, or
+ * NOT_FOUND if the run has ended.
  */
 import { coalesceBurst } from '../../base/coalesce.js';
 import { withResolvers } from '../../base/promises.js';

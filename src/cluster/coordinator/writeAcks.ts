@@ -174,7 +174,7 @@ export class WriteAcks implements Stage {
     const expected = this.#expected.get(session);
     if (expected === undefined) return this.#deps.deliver(session, responses, closeCode);
     const { writes, hasOthers } = takeWrites(expected, responses);
-    // A long-lived Map retains its deleted entries (docs/internals/performance.md).
+    // A long-lived Map retains its deleted entries (see `tierReads.ts`).
     if (writes.length > 0 && expected.size === 0) this.#expected.set(session, new Map());
     // A message that closes the connection waits behind all held responses.
     const isLast = closeCode !== 0 && this.#held.holds(session);

@@ -1,5 +1,5 @@
 /**
- * Replicates a node's durable databases; docs/internals/durable.md has the protocol. This class
+ * Replicates a node's durable databases; docs/internals/cluster.md has the protocol. This class
  * exists once the cluster has such a database, and runs on the main thread. It drives `Master`
  * through each topology change, in these steps:
  *

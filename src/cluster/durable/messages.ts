@@ -10,6 +10,9 @@
  *   append   a batch                                  nothing, once it is applied and logged
  *
  *   batch   0 size of the preamble u32 | 4 the preamble | entries (`partitionLogs.ts`)
+ *
+ * A claim gets UNAVAILABLE unless the receiver has settled in the same topology. A fetch or an
+ * append gets NOT_MASTER if one of its partitions has a later claim.
  */
 import { asBuffer } from '../../base/asBuffer.js';
 import {

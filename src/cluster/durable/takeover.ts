@@ -17,6 +17,12 @@
  *
  * The new term plays the part of Raft's no-op. Writes begin only once a quorum has it, so no older
  * history can be adopted after them, however long it is.
+ *
+ * Waiting for an operator would only offer worse choices: an older whole copy lacks every write
+ * since its node failed, and the latest damaged one lacks whatever was in its lost blocks. But a
+ * merge keeps a key that only an older copy has, because a delete whose tombstone is gone looks
+ * like a lost record. This node's own copy counts as damaged until the new term, so an interrupted
+ * takeover merges again.
  */
 
 import { invariant } from '../../base/invariant.js';

@@ -17,6 +17,9 @@
  * silent seeds without a limit.
  *
  * Time is counted in ticks, so that a paused process does not take its pause for silence.
+ *
+ * Nodes with different settings all wait, because none knows which is right. Waiting for a silent
+ * address without a limit would let one stale entry of a discovered list prevent the bootstrap.
  */
 
 import { type Bootstrap, isListedSeed } from '../../topology/bootstrap.js';

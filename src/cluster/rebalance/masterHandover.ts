@@ -13,7 +13,7 @@
  *
  * Each change of the topology, of the live peers or of `MasterState` begins a *generation* of the
  * view. The polls also carry the `ReplicaState` flags, and so they go on after the confirmation
- * while a peer is catching up or has no link. See docs/adr/0070-masters-hand-their-keys-over.md.
+ * while a peer is catching up or has no link.
  */
 import { isDeepStrictEqual } from 'node:util';
 import * as field from '../../base/fieldCodec.js';

@@ -6,6 +6,9 @@
  * A write that races with the change is therefore either refused, or found by the search, in which
  * case the databases stay sharded. The controller collects the votes; if it fails, the next one
  * collects them again. A member that does not respond may have keys, and counts as a vote against.
+ *
+ * Only an empty database can become unsharded, because migrations, hand-overs and route tables
+ * assume that a key has the same slot in both layouts.
  */
 import { ConditionalTimer } from '../../base/conditionalTimer.js';
 import { databasesIn } from '../../base/databases.js';

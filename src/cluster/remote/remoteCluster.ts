@@ -1,6 +1,6 @@
 /**
  * Replication with one remote cluster: a second topology, whose members get this node's writes but
- * have no vote and count towards no consistency level (ADR 61).
+ * have no vote and count towards no consistency level.
  *
  *   fan-out ─▶ one `RemoteMember` per owner of the key ─▶ MERGE, which the owner does not pass on
  *   `Resync` ◀─ the keys that this node holds, from each remote member

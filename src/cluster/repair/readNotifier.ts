@@ -1,6 +1,9 @@
 /**
  * Sends this node's read notices to the other owners of their keys, and then copies of the keys
- * that those lack (ADR 72). Notices are dropped if a peer is down or slow.
+ * that those lack. Notices are dropped if a peer is down or slow.
+ *
+ * A node that joins or returns pulls the same notices, before and after it copies the other keys.
+ * Periodic repair does not, or the owners would keep each other's keys in use for ever.
  */
 import type { Runtime } from '../../base/runtime.js';
 import { KIB, MIB } from '../../base/sizes.js';

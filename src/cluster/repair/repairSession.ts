@@ -58,7 +58,7 @@ export interface RepairSessionOptions
   readonly cursor?: bigint | undefined;
   /** From the report of the last periodic session. A leaf that is unclear again is compared. */
   readonly unclearLeaves?: readonly number[] | undefined;
-  /** The peer's keys in use whose read notices this node lacks (ADR 72). */
+  /** The peer's keys in use whose read notices this node lacks. */
   readonly keysInUse?: 'changed' | 'all' | undefined;
   /** Returns the pause before the next step, in milliseconds. */
   readonly onStep?: (step: TransferStep) => number;

@@ -1,6 +1,9 @@
 /**
  * Encodes a feed record as the protocol request that applies it on a replica: a MERGE, or a
  * versioned CLEAR. Replication therefore needs no separate wire format.
+ *
+ * A CLEAR without a fence comes from the coordinator of a client's clear, and is executed under
+ * every strategy.
  */
 
 import { copyView, LOOP_BYTES } from '../../protocol/bytes.js';

@@ -8,6 +8,10 @@
  *             value: a token with at most one watermark
  *   response  VERSION: stream generation | CURSOR: acknowledged round
  *             value: a token with the peer's current watermark
+ *
+ * TIMEOUT means that the deadline has passed, and NOT_FOUND that the run of the watermark has
+ * ended. UNAVAILABLE means that the peer has a newer topology, in which the requester may not be
+ * sent every write.
  */
 
 import { requestFrame } from '../../protocol/request.js';

@@ -1,6 +1,9 @@
 /**
  * Moves a Raft group towards the voters that the topology wants, one server at a time: add a
  * learner, promote it once it has caught up, remove a voter. Pure functions for the leader.
+ *
+ * A voter that has left the topology is removed first, and none is removed unless a majority of the
+ * rest responds. A leader never removes itself, but hands over first.
  */
 import type { Configuration } from '../consensus/raft/types.js';
 

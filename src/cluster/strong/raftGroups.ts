@@ -5,6 +5,10 @@
  *
  * A group whose voters are all idle is *quiescent*, as in CockroachDB: it is not ticked, and the
  * links and gossip stand in for its heartbeats. Raft's safety does not depend on ticks.
+ *
+ * A node stops being idle when it gets a request, a Raft message or a new topology, and when its
+ * link to a voter fails or gossip suspects one. Every Raft request repeats the sender's state, so a
+ * lost announcement costs at most an election.
  */
 import type { Logger } from '../../base/logger.js';
 import type { Runtime } from '../../base/runtime.js';

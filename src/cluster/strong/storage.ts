@@ -6,6 +6,13 @@
  * The file is rewritten at every start, after a failed write, and when it has doubled in size. The
  * replacement gets one replica's state per group commit, and the later updates of the replicas that
  * it has, so appends continue meanwhile. An empty block marks it as complete.
+ *
+ *   state    shard u8 | 0 u8 | cluster u64 | generation u64 | id | term u64 | vote
+ *            snapshot | entries
+ *   update   shard u8 | 1 u8 | term u64 | vote | first index u64 | entries
+ *
+ * A member that starts without the file has forgotten its votes, so it deletes its cluster state
+ * and gets a new instance id.
  */
 import { InputError, messageOf } from '../../base/errors.js';
 import { FieldReader, FieldWriter, FormatError, tryDecode } from '../../base/fields.js';

@@ -6,6 +6,9 @@
  *
  * A probe can be padded, as the hellos of IS-IS are (ISO 10589, 8.2.3). A path with a wrong MTU
  * passes handshakes and pings, and stops only at the first full packet.
+ *
+ * The value of a gossip request is the sender's name, its boot id, and the body of a datagram. A
+ * node passes it on if the key is not its own name, so gossip gets around any single broken link.
  */
 import * as field from '../../base/fieldCodec.js';
 import { tryDecode } from '../../base/fields.js';

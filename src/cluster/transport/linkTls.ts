@@ -1,5 +1,5 @@
 /**
- * TLS 1.3 with a pre-shared key, for the links between nodes (ADR 78). The handshake proves to each
+ * TLS 1.3 with a pre-shared key, for the links between nodes. The handshake proves to each
  * side that the other has a cluster key, and its ephemeral key exchange gives forward secrecy.
  */
 import type { Socket } from 'node:net';

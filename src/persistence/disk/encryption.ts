@@ -10,6 +10,10 @@
  *
  * The file header identifies the key by an id that does not reveal it. To allow key rotation a node
  * may hold several keys: it writes with the first and reads with the one that a file names.
+ *
+ *   file key   HKDF-SHA256(node key, salt, "orlop log file"), 32 bytes
+ *   nonce      block number u32, eight zero bytes
+ *   key id     the first 16 bytes of HMAC-SHA256(node key, "orlop data key")
  */
 import {
   createCipheriv,

@@ -5,6 +5,9 @@
  *
  * An edit applies only to the state that it names. The log has the edits of one key out of order if
  * several threads made them, so those that come too early are kept and retried by version.
+ *
+ * An edit after a gap was never acknowledged, so its key keeps the value from before the gap. Any
+ * other edit that does not apply leaves its key absent rather than stale.
  */
 
 import { viewOf } from '../../protocol/bytes.js';

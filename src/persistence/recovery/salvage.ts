@@ -7,6 +7,11 @@
  * The unclean-shutdown marker is written first, so that a cluster member runs anti-entropy repair
  * before it serves quorum reads again. The manifest then records the loss, so that the node's
  * copies of durable databases do not count until they have caught up.
+ *
+ * Later writes are kept although they may have read a lost one, because compaction has removed the
+ * older values that a cut at the damage would need. Salvaged files get new numbers, and a rebuilt
+ * manifest orders files by number. So if the manifest is damaged after a salvage, a later
+ * compaction and restart can bring back keys that were deleted before the damage.
  */
 import { join } from 'node:path';
 import { InputError } from '../../base/errors.js';

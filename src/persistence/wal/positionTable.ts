@@ -1,7 +1,7 @@
 /**
  * Where a node's copy of each durable partition stands in that partition's history. The threads
  * share the table, and the log thread saves its changes with the keys (`positionLog.ts`).
- * docs/internals/durable.md has the protocol.
+ * docs/internals/cluster.md#positions has the protocol.
  *
  *   memory    0 index of the last replicated cut u64 | 8 expiry horizon u64 | 16 cluster id u64
  *             24 number of ranges u32 | 28 one bit for each changed row | one row per partition

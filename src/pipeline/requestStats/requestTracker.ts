@@ -234,7 +234,7 @@ export class RequestTracker implements InboxClient {
 
   /**
    * Whether the current request only prepares or checks a request for a tagged entry, which is
-   * counted for all of them. See "Tagged entries" in `docs/internals/protocol.md`.
+   * counted for all of them. See "Tagged entries" in `docs/internals/formats.md`.
    */
   #isTagStep(series: Series, outcome: Outcome): boolean {
     const { opcode, flags, encoding, isStrong } = request;

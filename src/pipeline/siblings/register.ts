@@ -8,6 +8,11 @@
  *
  * A dot in a context covers its run's dots up to its counter. The checksum matters because counters
  * are shared by all keys: the context of one key would cover unseen siblings of another.
+ *
+ * A run's counter is drawn after each read of the item, so a register with a dot has also seen that
+ * run's lower dots for the key. The join of two registers is their union, less each sibling whose
+ * dot a context covers. A context keeps 16 runs. Dropping one can cause a false conflict, but loses
+ * no write.
  */
 import { checksum } from '../../persistence/format/checksum.js';
 import { u32At } from '../../protocol/bytes.js';

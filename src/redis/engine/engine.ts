@@ -1,7 +1,7 @@
 /**
  * Runs Redis commands in the core, on one thread's lane of every arena. `serve` runs the commands
  * of a socket. A transaction is `begin`, any number of `run`, `commit` and always `end`, all in one
- * task and with empty inboxes. See docs/adr/0073-redis-commands-run-in-the-core.md.
+ * task and with empty inboxes. See docs/internals/architecture.md#redis-commands.
  */
 import { createRequire } from 'node:module';
 import { SLOTS } from '../../base/slot.js';

@@ -1,6 +1,6 @@
 /**
  * A blocking command that the core could not finish at once. It holds up its connection, tries its
- * keys, and then waits for a turn at any of them (docs/internals/concurrency.md#waiters).
+ * keys, and then waits for a turn at any of them (docs/internals/store.md#waiters).
  *
  *   try the keys ─▶ wait ─▶ turn ─▶ pop ─▶ reply
  *                    ▲───────────────┘ nothing there

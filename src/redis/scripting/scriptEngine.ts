@@ -1,4 +1,10 @@
-/** Compiles and runs scripts on one thread, within the budget of work and the limit on memory. */
+/**
+ * Compiles and runs scripts on one thread, within the budget of work and the limit on memory.
+ *
+ * A limit throws a JavaScript exception, which Lua cannot catch. The instance is then discarded,
+ * with the call's buffered writes and messages. The timeout of `node:vm` would not do, because it
+ * could stop a script in the middle of an operation on the store.
+ */
 
 import { BytesMemo } from '../../base/bytesMemo.js';
 import { mapKeyOf } from '../../base/mapKey.js';

@@ -7,6 +7,11 @@
  *
  * A changed key gets a remove, which undoes its earlier records, and then its value, if it has one.
  * Large trees wait for the end. The section only reads their roots, and a snapshot keeps the nodes.
+ *
+ * Appending the feeds' records instead would need memory for every write while the reader pauses,
+ * and a restore that applies edits to items with new versions. A clear names no keys, so all keys
+ * that were sent count as changed. The backup fails if those are too many, or if a partition gets a
+ * new master.
  */
 import { asBuffer } from '../../base/asBuffer.js';
 import { copyInto } from '../../base/byteRanges.js';

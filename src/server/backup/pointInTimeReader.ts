@@ -1,6 +1,11 @@
 /**
  * Gets the durable databases of a backup from their masters, a page at a time. A master's main
  * thread makes the pages (`pointInTimeSource.ts`), and BACKUP_PAGE carries them to another node.
+ *
+ *   request    key: the name of the copy | encoding: the database
+ *              VERSION: a fingerprint of its masters
+ *              CURSOR: the page, from 0; without one, the copy is freed
+ *   response   OK with log records, NOT_FOUND after the last page, or INTERNAL with a reason
  */
 import { createHash } from 'node:crypto';
 import type { AdminHandler, BackupPageRequest } from '../../admin/operations.js';

@@ -1,6 +1,11 @@
 /**
  * Reads the shards of the strong keyspace for a backup. Any node can do so, and each read is a
  * linearizable snapshot of one shard.
+ *
+ * DUMP_SHARD names the shard in CURSOR. Its response has a frame of the SETs that would create the
+ * keys, and the next shard as CURSOR, or 0 after the last. With NO_VALUE it only checks that the
+ * shard can be read. A backup does that for all of them first, because a stream cannot report an
+ * error.
  */
 import type { Pipeline } from '../../pipeline/pipeline.js';
 import { requestFrame } from '../../protocol/request.js';

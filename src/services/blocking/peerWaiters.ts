@@ -2,6 +2,12 @@
  * Keeps the places of other nodes' waiters at the master of their key. AWAIT_TURN joins the queue,
  * or renews a place, and gets OK when the turn starts. With TOMBSTONE, it leaves the queue. Either
  * form first responds NOT_FOUND to an earlier request of the same waiter.
+ *
+ *   request   encoding: the awaited type | VERSION: the waiter's ticket | CURSOR: its id
+ *             value: for a stream, the member of the entry to wait beyond, or that of the group
+ *
+ * A turn lasts two seconds, and a place five. The response is NO_SPACE if there are too many
+ * waiters. All waiters of a connection leave when it closes.
  */
 import type { Service } from '../../pipeline/services.js';
 import type { Session } from '../../pipeline/session.js';

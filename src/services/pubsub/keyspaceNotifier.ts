@@ -1,6 +1,6 @@
 /**
  * Publishes the keyspace events of a node, on its main thread, and sweeps the ranges of the table
- * in which a key has expired. See docs/internals/concurrency.md#keyspace-events.
+ * in which a key has expired. See docs/internals/store.md#keyspace-events.
  *
  * A write has an event only on the node that ran it. Every copy of a key expires, so that event and
  * an eviction count only on the key's master (`expiryOwnership.ts`).

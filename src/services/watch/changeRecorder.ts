@@ -5,6 +5,9 @@
  *
  * It has no tail of its own in the feeds, but shares that of replication. While the node
  * replicates, the replicator moves the tail and calls `record` first. Otherwise the recorder does.
+ *
+ * It shares the feeds' tail with replication, but has a consumer bit of its own, because that of
+ * replication also makes deletes and expiry leave tombstones.
  */
 import { keyOfClear } from '../../base/databases.js';
 import type { Runtime } from '../../base/runtime.js';

@@ -6,6 +6,11 @@
  *                                        └▶ reads by prefix
  *
  * The miniature caches are created for the first sampled request, so an unused store has none.
+ *
+ * The miniatures run the real core, because only the curve of LRU follows from reuse distances, and
+ * ghost lists would give only larger sizes. A few very large values make the estimate noisy, and
+ * tombstones are assumed to take the same share at every size. `npm run bench -- curve` measures
+ * the error.
  */
 
 import { isDeepStrictEqual } from 'node:util';

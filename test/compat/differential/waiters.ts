@@ -89,7 +89,7 @@ function drawLines(draw: Draw, step: number, prefix: string): string[] {
 /**
  * Whether `lines` could give the wrong type to a key of `blocked` other than its last. When a later
  * key fills, Redis runs the whole command again, which fails. Orlop runs it for that key
- * (docs/internals/concurrency.md).
+ * (docs/internals/store.md#waiters).
  */
 function mistypesEarlierKey(lines: readonly string[], blocked: string): boolean {
   const keysOf = (text: string): string[] => text.split(' ').filter((word) => word.endsWith('}'));

@@ -141,7 +141,7 @@ describe('a node that restarts empty after a crash', () => {
       await expect.poll(() => cluster.get(lost, 'key')).toBe('here');
       expect(await cluster.isRecovered(lost)).toBe(false);
       expect(await cluster.get(survivor, 'key', 'quorum')).toBeUndefined();
-      // A write at quorum begins with such a read (ADR 33), so it is refused and not applied.
+      // A write at quorum begins with such a read, so it is refused and not applied.
       expect(await cluster.put(survivor, 'key', 'refused', 'quorum')).toBe(503);
       await cluster.launch(down);
       await expect.poll(() => cluster.get(survivor, 'key', 'quorum')).toBe('here');

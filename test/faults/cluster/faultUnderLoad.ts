@@ -1,4 +1,10 @@
-/** Injects a fault under load and checks availability as seen by a client with a 1 s timeout. */
+/**
+ * Injects a fault under load and checks availability as seen by a client with a 1 s timeout.
+ *
+ * No write that was acknowledged at `quorum` may be lost or read in an older version, and no read
+ * may return a value that was never written or was rejected. Fewer than 0.1 % of the requests may
+ * fail, and all owners must converge within 30 s.
+ */
 import { setTimeout as wait } from 'node:timers/promises';
 import type { Random } from '../../../src/base/random.js';
 import type { Client } from '../../../src/client/index.js';

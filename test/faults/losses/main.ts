@@ -1,4 +1,10 @@
-/** `npm run bench:losses` measures what each fault loses, and how long writes pause. */
+/**
+ * `npm run bench:losses` measures what each fault loses, and how long writes pause.
+ *
+ * A client pushes 1,000 elements a second to a list on its master, and one beside each replica
+ * pushes 50. The table has the acknowledged elements that are missing after the fault. Redis runs
+ * with an AOF and three sentinels that wait 2 s, and without `min-replicas-to-write`.
+ */
 import { Command } from 'commander';
 import { baselineAt } from '../../../bench/lib/binaries.js';
 import { oneOf, positiveInteger, selectedOr } from '../../../bench/lib/commandLine.js';

@@ -1,4 +1,9 @@
-/** Enforced memory limits: a cgroup for each node, below the cgroup of this process. */
+/**
+ * Enforced memory limits: a cgroup for each node, below the cgroup of this process.
+ *
+ * With cgroup v2, which is untested, the test must be alone in its cgroup. Start it with
+ * `systemd-run --scope -p Delegate=yes`.
+ */
 import { existsSync, mkdirSync, readFileSync, rmdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 

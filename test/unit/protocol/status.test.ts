@@ -13,7 +13,7 @@ import {
 import * as wire from '../../../src/protocol/wire.js';
 
 const clientPage = readFileSync(packageFile('docs', 'reference', 'wire.md'), 'utf8');
-const spec = clientPage + readFileSync(packageFile('docs', 'internals', 'protocol.md'), 'utf8');
+const spec = clientPage + readFileSync(packageFile('docs', 'internals', 'formats.md'), 'utf8');
 
 describe('the status table', () => {
   test('has unique codes and names, sorted by code', () => {

@@ -13,7 +13,7 @@ import {
 import { layout, member } from '../cluster/support/clusters.js';
 import { bytesOf, fieldOf, numberOf, vectorsOf } from '../protocol/support/vectors.js';
 
-const PAGES = ['internals/cluster.md'];
+const PAGES = ['test/unit/topology/vectors.md'];
 const slotPage = readFileSync(packageFile('docs', 'reference', 'vectors.md'), 'utf8');
 
 /** Parses a member of a placement vector: `id*weight/zone`. */

@@ -5,6 +5,10 @@
  *
  *   follower ─timeout─▶ pre-candidate ─majority─▶ candidate ─majority─▶ leader
  *       ▲─────────── a higher term, a leader of this term, or no quorum ──┘
+ *
+ * Section numbers refer to Ongaro, "Consensus: Bridging Theory and Practice" (2014). Timeouts count
+ * ticks, so a pause of the process does not expire them. Only votes and acknowledgements wait for
+ * the sync, so a leader writes in parallel with its followers (§10.2.1).
  */
 
 import { invariant } from '../../../base/invariant.js';

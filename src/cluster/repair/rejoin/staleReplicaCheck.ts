@@ -14,6 +14,10 @@
  * peers and is excluded from quorum reads.
  *
  * A single-node cluster cannot miss deletions.
+ *
+ * The horizon of a node that started empty, or was itself offline, does not advance for a day. So
+ * when a whole cluster restarts after a weekend, no node drops keys that the others have not
+ * received yet.
  */
 import { messageOf } from '../../../base/errors.js';
 import { all, attempt, interrupt, runTask, type Task } from '../../../base/task.js';

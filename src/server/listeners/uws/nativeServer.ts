@@ -1,7 +1,11 @@
 /**
  * One thread's server on the native listener. It peeks at the first bytes of each socket, and gives
  * a WebSocket to uWebSockets.js and everything else to `NodeServer`. That serves WebSockets too, so
- * it gets every socket in doubt. See ADR 6.
+ * it gets every socket in doubt.
+ *
+ * Node cannot wait for bytes without reading them, so a silent socket is polled. With TLS, the ALPN
+ * names decide: only the Node client offers `orlop.v1`, and keeps its records small enough for
+ * uWebSockets.js.
  */
 import type { Socket } from 'node:net';
 import type { Timer } from '../../../base/timers.js';

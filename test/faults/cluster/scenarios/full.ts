@@ -1,6 +1,9 @@
 /**
  * Scenarios with several times too little memory (`skewedLoad.ts`). Between an event and its
  * measurement no key is refilled, since that would hide what was lost.
+ *
+ * In the steady state, 60 to 90 % of the reads must hit, and after each event at most 6 points
+ * fewer. No read may return a value that was deleted or cleared.
  */
 import type { Client } from '../../../../src/client/index.js';
 import type { StatusDocument } from '../../../../src/protocol/http/clusterDocuments.js';

@@ -2,6 +2,9 @@
  * Scenarios in which the masters of keys change under Redis clients of the first node. The clients
  * pipeline `INCR`, `RPUSH` and `SADD` of unique elements at the default level, and reads of their
  * own writes. The other nodes' replication lags.
+ *
+ * No request may fail, and no write may be lost, doubled or reordered. A node that is cut off may
+ * lose only what it had acknowledged as a master before it was declared dead.
  */
 import { rmSync } from 'node:fs';
 import { setTimeout as wait } from 'node:timers/promises';

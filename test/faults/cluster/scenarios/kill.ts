@@ -1,4 +1,10 @@
-/** Scenarios that kill nodes: one with or without a data log, repeatedly, or all at once. */
+/**
+ * Scenarios that kill nodes: one with or without a data log, repeatedly, or all at once.
+ *
+ * A killed node must be declared dead within 5 s, and the throughput must be back at 90 % within 10
+ * s. At `one`, only the last writes of a node that restarts empty may be lost. With `--fsync
+ * always`, none may.
+ */
 import { setTimeout as wait } from 'node:timers/promises';
 import { checkConvergence, checkQuorumReads } from '../convergence.js';
 import { runWithFault, type ScenarioContext } from '../faultUnderLoad.js';

@@ -2,6 +2,9 @@
  * Ten processes contend for one lock. This process is the resource that they update, so it can
  * inject a fault exactly between a holder's read and its write. Each holder runs in the network
  * namespace of a node, and is cut off together with it.
+ *
+ * Tokens must grow, no two holders may overlap, and a counter that checks tokens must reject the
+ * write of each overtaken holder.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';

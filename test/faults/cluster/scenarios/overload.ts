@@ -1,4 +1,9 @@
-/** Overloads that must not be taken for failures. */
+/**
+ * Overloads that must not be taken for failures.
+ *
+ * Sixteen nodes start at once, or 5,000 connections send `INFO` to one node. No member may be
+ * declared dead, and the cluster must then stay healthy under writes.
+ */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { RespClient } from '../../../support/respClient.js';
 import type { ScenarioContext } from '../faultUnderLoad.js';

@@ -1,4 +1,9 @@
-/** Scenarios in which a node stays up but misbehaves: pause, partition and clock skew. */
+/**
+ * Scenarios in which a node stays up but misbehaves: pause, partition and clock skew.
+ *
+ * A pause may lose nothing. The minority of a partition may acknowledge nothing at `quorum`, and
+ * commit no topology. A node must not be ready while its clock is skewed.
+ */
 import { setTimeout as wait } from 'node:timers/promises';
 import { checkConvergence, checkQuorumReads } from '../convergence.js';
 import { runWithFault, type ScenarioContext } from '../faultUnderLoad.js';

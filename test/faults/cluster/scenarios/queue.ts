@@ -1,4 +1,10 @@
-/** The rounds of `queueFaults.ts` on real nodes, with Redis clients beside each. */
+/**
+ * The rounds of `queueFaults.ts` on real nodes, with Redis clients beside each.
+ *
+ * After each round, every node must take writes to every queue, and no write may have run twice. A
+ * durable queue must have every acknowledged write. One in the cache may lack only the last writes
+ * of a master that has failed.
+ */
 import { setTimeout as wait } from 'node:timers/promises';
 import { maskOf } from '../../../../src/base/databases.js';
 import { messageOf } from '../../../../src/base/errors.js';

@@ -1,4 +1,9 @@
-/** Linearizability and transfers on the strong keyspace while nodes fail. */
+/**
+ * Linearizability and transfers on the strong keyspace while nodes fail.
+ *
+ * Every shard must take writes during and after each fault of one node, and no call may succeed
+ * without a majority. Transfers must keep their total.
+ */
 import type { OrlopError } from '../../../../src/client/index.js';
 import type { ScenarioContext } from '../faultUnderLoad.js';
 import { TIMEOUT_MS } from '../load.js';

@@ -1,4 +1,8 @@
-/** Planned changes without data directories: only the Raft groups can keep the strong keys. */
+/**
+ * Planned changes without data directories: only the Raft groups can keep the strong keys.
+ *
+ * All keys must keep their values and versions, and the history must be linearizable.
+ */
 import type { ScenarioContext } from '../faultUnderLoad.js';
 import { TIMEOUT_MS } from '../load.js';
 import { nameOf, WAIT_TIMEOUT_MS } from '../nodes.js';

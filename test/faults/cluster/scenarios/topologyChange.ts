@@ -1,4 +1,9 @@
-/** Scenarios for planned changes: join, decommission and rolling restart. */
+/**
+ * Scenarios for planned changes: join, decommission and rolling restart.
+ *
+ * No request may fail in a join. The new node must get 0.7 to 1.3 times its share, the cluster may
+ * stream at most 1.3 times that node's bytes, and former owners must clean up.
+ */
 
 import { checkConvergence, checkQuorumReads } from '../convergence.js';
 import { runWithFault, type ScenarioContext } from '../faultUnderLoad.js';

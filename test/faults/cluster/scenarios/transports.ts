@@ -5,6 +5,10 @@
  *
  * A fault lasts until the cluster has been *calm* for some seconds: every write through a node that
  * is not cut off has succeeded at once, and the topology has not changed.
+ *
+ * Writes must succeed again within 10 s, and the status must name the port. No node may be both
+ * demoted and restored while the fault lasts, unless it has restarted. A durable database may lose
+ * nothing, and the cache only what a master with broken links took before it was replaced.
  */
 import { setTimeout as wait } from 'node:timers/promises';
 import { type Random, seededRandom } from '../../../../src/base/random.js';

@@ -34,11 +34,11 @@ function parse(block: string): Vector {
   return { kind: lookUp('vector'), name: lookUp('name'), fields };
 }
 
-const PAGES = ['reference/vectors.md', 'internals/protocol.md'];
+const PAGES = ['docs/reference/vectors.md', 'test/unit/protocol/vectors.md'];
 
-/** The vectors of one kind in pages under `docs/`. */
+/** The vectors of one kind in these pages. */
 export function vectorsOf(kind: string, pages = PAGES): Vector[] {
-  const page = pages.map((path) => readFileSync(packageFile('docs', path), 'utf8')).join('\n');
+  const page = pages.map((path) => readFileSync(packageFile(path), 'utf8')).join('\n');
   const all = [...page.matchAll(/^```vector\n(.*?)^```$/gms)].map((match) => parse(match[1] ?? ''));
   return all.filter((vector) => vector.kind === kind);
 }
