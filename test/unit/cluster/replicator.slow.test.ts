@@ -62,22 +62,9 @@ function idleForwarder(shared: Omit<ForwarderDeps, 'self'>) {
   return { forwarder, expected: () => instanceIds.map((get) => get()) };
 }
 
-/** Node a with a live link to peer b, which responds only if `behindMs` is given. */
-function open(
-  behindMs?: number,
-  wakeups: 'simulated' | 'real' = 'simulated',
-  remotes?: RemoteClusters,
-) {
-  const timers = new ManualTimers();
-  const rig = new Rig({ feedBytes: MIB, lanes: 2 });
-  const progress = ReplicationProgress.create(2, undefined, MAX_SKEW_MS);
-  if (wakeups === 'simulated') simulateWakeups(progress, timers);
-  const [feed] = rig.store.openFeeds(0, 'peers');
-  /** As a thread does with its writes while one of their owners is down. */
-  const leave = (): void => progress.shares.leave(0, feed?.head ?? 0);
+/** Links that come up at once. Their peer responds only if `behindMs` is given. */
+function recordingLinks(timers: ManualTimers, behindMs: number | undefined) {
   const sent: Uint8Array[] = [];
-  const view = new ClusterView();
-  view.identify('a');
   let drop = (): void => {};
   const makeLink = (deps: PeerLinkDeps): Link => {
     const link = { up: false, failed: false, drop() {}, stop() {} };
@@ -100,6 +87,25 @@ function open(
     };
     return Object.assign(link, { start });
   };
+  return { makeLink, sent, drop: () => drop() };
+}
+
+/** Node a with a live link to peer b, which responds only if `behindMs` is given. */
+function open(
+  behindMs?: number,
+  wakeups: 'simulated' | 'real' = 'simulated',
+  remotes?: RemoteClusters,
+) {
+  const timers = new ManualTimers();
+  const rig = new Rig({ feedBytes: MIB, lanes: 2 });
+  const progress = ReplicationProgress.create(2, undefined, MAX_SKEW_MS);
+  if (wakeups === 'simulated') simulateWakeups(progress, timers);
+  const [feed] = rig.store.openFeeds(0, 'peers');
+  /** As a thread does with its writes while one of their owners is down. */
+  const leave = (): void => progress.shares.leave(0, feed?.head ?? 0);
+  const view = new ClusterView();
+  view.identify('a');
+  const { makeLink, sent, drop } = recordingLinks(timers, behindMs);
   const shared = { clock: timers, timers, random: seededRandom(1), credentials: NO_CREDENTIALS };
   const { forwarder, expected } = idleForwarder(shared);
   const replicator = new Replicator({
@@ -138,7 +144,7 @@ function open(
     leave,
     rig,
     sent,
-    drop: () => drop(),
+    drop,
   };
 }
 

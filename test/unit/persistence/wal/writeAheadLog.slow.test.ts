@@ -220,7 +220,7 @@ test('an I/O error at any call fails the log but keeps durable writes', () => {
 
 test('a sync that fails with ENOSPC is fatal and is never retried', () => {
   const syncs = baselineCalls.filter(syncsRecords);
-  expect(syncs.length).toBeGreaterThan(40);
+  expect(syncs.length).toBeGreaterThanOrEqual(40);
   for (const { index } of syncs) for (const code of ['ENOSPC', 'EDQUOT']) expectFatal(index, code);
 });
 

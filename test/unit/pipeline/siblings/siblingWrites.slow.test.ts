@@ -17,6 +17,7 @@ import { type DecodedResponse, frameOf, get, set } from '../../../e2e/support/ra
 import { topologyOf } from '../../../sim/topology.js';
 import { World } from '../../../sim/world.js';
 import { PipelineHarness } from '../../../support/pipelineHarness.js';
+import { unreadLog } from '../../../support/unreadLog.js';
 
 const MIB = 1024 * 1024;
 const { FLAG_EXPIRY, FLAG_VERSION, FLAG_RETURN_OLD, TYPE_SIBLINGS } = wire;
@@ -246,7 +247,7 @@ describe('a merge', () => {
   });
 
   test('is replicated again only if its join is new, and is never refused for its number', () => {
-    const node = loggingNode('everysec');
+    const node = new Node(1, 64 * MIB, MIB, unreadLog());
     node.store.publish(true, 'log');
     const [feed] = node.store.openFeeds(0);
     const many = Array.from({ length: 40 }, (_, n) => n + 3);

@@ -1,5 +1,4 @@
 import { beforeEach, describe, expect, test, vi } from 'vitest';
-import { WalState } from '../../../../src/persistence/wal/walState.js';
 import { authorize } from '../../../../src/pipeline/authorization.js';
 import { FairQueue } from '../../../../src/pipeline/fairQueue.js';
 import { PERMISSION } from '../../../../src/protocol/commands.js';
@@ -13,6 +12,7 @@ import { principalWith } from '../../../support/accessHarness.js';
 import { call, CallFixture as Fixture } from '../../../support/callFixture.js';
 import { callRequest, outcomeOf, withLimits } from '../../../support/calls.js';
 import { SLOW_MS } from '../../../support/pipelineHarness.js';
+import { unreadLog } from '../../../support/unreadLog.js';
 
 const MIB = 1024 * 1024;
 
@@ -276,7 +276,7 @@ describe('with a change feed of 4 MiB', () => {
 
   /** Nothing reads the feed until `drain`, which returns the keys of its records. */
   async function startWithFeed(): Promise<{ f: Fixture; drain: () => string[] }> {
-    const f = await Fixture.start({ walState: WalState.create(), secrets: [] });
+    const f = await Fixture.start(unreadLog());
     const feeds = f.store.openFeeds(0);
     f.store.publish(true);
     const drain = (): string[] =>

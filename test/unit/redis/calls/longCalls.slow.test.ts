@@ -3,11 +3,11 @@ import { expect, test } from 'vitest';
 import type { Quota } from '../../../../src/base/databases.js';
 import { MIB } from '../../../../src/base/sizes.js';
 import { DEFAULT_WORK_LIMITS } from '../../../../src/base/workBudget.js';
-import { WalState } from '../../../../src/persistence/wal/walState.js';
 import type { LogLink } from '../../../../src/pipeline/executor.js';
 import { loadScriptEngine } from '../../../../src/redis/scripting/evalCommands.js';
 import { ExclusiveSection } from '../../../../src/store/exclusiveSection.js';
 import { CallFixture, call } from '../../../support/callFixture.js';
+import { unreadLog } from '../../../support/unreadLog.js';
 
 const WORK = { ...DEFAULT_WORK_LIMITS, maxCallMs: 7500 };
 
@@ -41,7 +41,7 @@ test('a long call ends although other threads keep entering the exclusive sectio
 });
 
 test('a long call gives up if the feed stays full', async () => {
-  const f = await start({ walState: WalState.create(), secrets: [] });
+  const f = await start(unreadLog());
   f.store.openFeeds(0);
   f.store.publish(true);
   for (let n = 0; n < 4; n++) f.run(call(['set', 'filler', 'x'.repeat(0.9 * MIB)]));
