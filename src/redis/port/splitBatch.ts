@@ -14,7 +14,7 @@
  * A read that is too large for the core has a *part* for many keys of a peer in place of their
  * slots' CALLs, which would cost several times as much for each key.
  */
-import { storedKey } from '../../base/databases.js';
+import { isInMask, storedKey } from '../../base/databases.js';
 import { ignore } from '../../base/ignore.js';
 import { SLOTS, slotOfName } from '../../base/slot.js';
 import { COST, chargeObjects, chargeWork } from '../../base/workBudget.js';
@@ -360,9 +360,13 @@ export function isSplit(
   if (!spansSlots(client, commands)) return false;
   if (name !== 'exec' && name !== 'mset') return JOINS.has(name);
   // These lose their atomicity. A cluster client splits its own.
-  const policy = client.host.thread.limits.respCrossSlot;
+  const { limits, view } = client.host.thread;
+  const policy = limits.respCrossSlot;
   if (policy === 'refuse' || client.redirect !== undefined) return false;
-  return policy === 'split' || commands.every(isBatchWrite);
+  if (policy === 'split') return true;
+  // A durable database tears no transaction, whereas the slots of a batch fail one by one.
+  if (name === 'exec' && isInMask(view.durable, client.database)) return false;
+  return commands.every(isBatchWrite);
 }
 
 /**

@@ -1,6 +1,6 @@
 /** A connection that believes it has peers, on a single node's pipeline that can fail requests. */
 
-import { expect, it } from 'vitest';
+import { expect, it, vi } from 'vitest';
 import { seededRandom } from '../../../../src/base/random.js';
 import { STATUSES } from '../../../../src/protocol/status.js';
 import { statusErrorText } from '../../../../src/redis/port/errorReplies.js';
@@ -56,6 +56,21 @@ it.each([
     expect.stringMatching(/^-CROSSSLOT .* hash tag, .* --unsharded-databases$/),
     ':0',
   ]);
+});
+
+it('splits a transaction in a durable database only if the setting says so', async () => {
+  const node = newNode();
+  vi.spyOn(node.view, 'durable', 'get').mockReturnValue(1 << 2);
+  const batch = transaction('SET a 1', 'SET b 1');
+  const send = await connect(node);
+  expect((await send(...batch)).at(-1)).toBe('*2 +OK +OK');
+  expect((await send('SELECT 2', ...batch, 'EXISTS a b', 'MSET a 1 b 1')).slice(-3)).toEqual([
+    expect.stringMatching(/^-CROSSSLOT .* hash tag/),
+    ':0',
+    '+OK',
+  ]);
+  const split = await connect(node, SPLIT_ALL);
+  expect((await split('SELECT 2', ...batch)).at(-1)).toBe('*2 +OK +OK');
 });
 
 it('stores thousands of slots before the next command starts', async () => {
