@@ -225,7 +225,8 @@ function availabilityOf(placement: Placement, sources: StatusSources): Availabil
 function downIssue(id: string, members: readonly MemberView[]): string {
   const member = members.find((candidate) => candidate.id === id);
   if (member === undefined) return `${id} has not been seen since this node started`;
-  return `${id} has been ${member.state} for ${Math.round(member.stateAgeMs / 1000)} s`;
+  const state = member.state === 'left' ? 'stopped' : member.state;
+  return `${id} has been ${state} for ${Math.round(member.stateAgeMs / 1000)} s`;
 }
 
 /** Issues for nodes that are alive in gossip but do not take part in this cluster. */

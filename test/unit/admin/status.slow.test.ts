@@ -283,6 +283,7 @@ describe('cluster status', () => {
     });
     expect(one.replication.sync_status).toBe('degraded');
     const two = statusDocument(sourcesOf(three, [memberView('a'), memberView('b', 'left')]));
+    expect(two.health.issues).toContain('b has been stopped for 12 s');
     expect(two.health.issues).toContain('c has not been seen since this node started');
     expect(two.health.issues.join()).toContain('a majority of the members is unreachable');
     expect(two.health.overall).toBe('degraded');
