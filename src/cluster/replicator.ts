@@ -97,7 +97,10 @@ export interface ReplicatorDeps
 
 /** The delay between ticks while hints, retries or writes that threads have left need them. */
 const MIN_TICK_MS = 10;
-/** The delay while durable databases are written to, whose writes ask for their own cuts. */
+/**
+ * The delay while durable databases are written to, whose writes ask for their own cuts, and while
+ * a thread awaits a confirmation. Peers send theirs sooner, so the next tick can sleep again.
+ */
 const MAX_TICK_MS = 50;
 /**
  * Delay while asleep. It must be far below what the `CatchUpGate` takes for a pause. It also
@@ -429,7 +432,7 @@ export class Replicator {
   #tick(isUrgent = false): void {
     if (this.#stopped || !this.#publishing) return;
     const hasWrites = this.#hasUnread();
-    const hadUnsent = this.#fanOut.hasUnsentRecords;
+    const hadLeftRecords = this.#fanOut.hasLeftRecords;
     if (!this.#isAsleep || hasWrites) this.#pump(isUrgent);
     // A cut shows the log that the positions are exact, also after a change without a record.
     else this.durable?.pump();
@@ -437,7 +440,7 @@ export class Replicator {
     this.notifier.tick(nowMs, this.#notices, this.remotes?.clusters);
     if (!hasWrites || nowMs >= this.#housekeepingDueMs || this.#hasBacklog())
       this.#runHousekeeping(nowMs);
-    this.#scheduleNextTick(hadUnsent);
+    this.#scheduleNextTick(hadLeftRecords);
   }
 
   /** Whether hints, a rejoin or remote clusters need every tick. */
@@ -461,8 +464,8 @@ export class Replicator {
     this.remotes?.tick(nowMs);
   }
 
-  /** `hadUnsent` says that the tick has sent writes in place of their threads. */
-  #scheduleNextTick(hadUnsent: boolean): void {
+  /** `hadLeftRecords` says that the tick has sent writes in place of their threads. */
+  #scheduleNextTick(hadLeftRecords: boolean): void {
     const { progress, clock } = this.#deps;
     const { durable } = this;
     const position = this.#feeds.reduce((sum, feed) => sum + feed.position, 0);
@@ -472,8 +475,9 @@ export class Replicator {
     const isUrgent = isActive && (this.#hasBacklog() || durable?.isUrgent === true);
     progress.sleepFlag.clear();
     this.#isAsleep = false;
-    if (hadUnsent || isUrgent || this.#isWaiting()) this.#schedule(MIN_TICK_MS);
-    else if (durable !== undefined && isActive) this.#schedule(MAX_TICK_MS);
+    if (hadLeftRecords || isUrgent || this.#isWaiting()) this.#schedule(MIN_TICK_MS);
+    else if (this.#fanOut.isStalled || (durable !== undefined && isActive))
+      this.#schedule(MAX_TICK_MS);
     else {
       this.#isAsleep = progress.sleepFlag.trySleep(this.#hasWork);
       this.#schedule(this.#isAsleep ? alignedDelayMs(clock, ASLEEP_MS) : MIN_TICK_MS);
@@ -482,7 +486,7 @@ export class Replicator {
 
   /** Durable databases and remote clusters get no write from the thread that made it. */
   readonly #hasWork = (): boolean =>
-    this.#fanOut.hasUnsentRecords ||
+    this.#fanOut.hasLeftRecords ||
     ((this.durable ?? this.remotes) !== undefined && this.#hasUnread());
 
   readonly #hasUnread = (): boolean => this.#feeds.some(({ position, head }) => position !== head);
@@ -509,7 +513,7 @@ export class Replicator {
   /** After a wake-up, goes back to sleep and leaves the timer alone, unless a tick is needed. */
   #resumeSleep(): boolean {
     if (!this.#isAsleep || this.durable !== undefined) return false;
-    if (this.#hasBacklog() || this.#isWaiting()) return false;
+    if (this.#hasBacklog() || this.#isWaiting() || this.#fanOut.isStalled) return false;
     return this.#deps.progress.sleepFlag.trySleep(this.#hasWork);
   }
 
@@ -540,11 +544,11 @@ export class Replicator {
       const isForAll = progress.takeFanOutRequest();
       const needsTick = progress.takeTickRequest();
       const isForRelease = progress.takeReleaseRequest();
-      const hadUnsent = this.#fanOut.hasUnsentRecords;
+      const hadLeftRecords = this.#fanOut.hasLeftRecords;
       if (isForAll) this.durable?.hurry();
       if (isForAll || isForRelease) this.#pump(isForAll);
       else this.durable?.pump();
-      if (needsTick || hadUnsent || !this.#resumeSleep()) this.#endSleep();
+      if (needsTick || hadLeftRecords || !this.#resumeSleep()) this.#endSleep();
     });
   }
 

@@ -118,9 +118,13 @@ export class FanOut {
     progress.changed.notify();
   }
 
-  /** Whether records wait that their thread has not sent, or that no peer acknowledges. */
-  get hasUnsentRecords(): boolean {
-    return this.#sent.hasLeftRecords || this.#sent.isStalled;
+  /** See `SentRecords`, like the next one. */
+  get hasLeftRecords(): boolean {
+    return this.#sent.hasLeftRecords;
+  }
+
+  get isStalled(): boolean {
+    return this.#sent.isStalled;
   }
 
   /** Must be called when the topology or the set of senders changes. */
@@ -203,6 +207,7 @@ export class FanOut {
   #read(): boolean {
     this.#nowMs = this.#deps.clock.nowMs();
     this.#hasWithheld = false;
+    this.#sent.onRead();
     let more = false;
     for (const order of this.#orders) if (order.read()) more = true;
     if (this.#hasWithheld) this.#markAllDropped();

@@ -66,6 +66,11 @@ export class SentRecords {
     }
   }
 
+  /** The fan-out has read all feeds, so none waits for a confirmation. */
+  onRead(): void {
+    this.isStalled = false;
+  }
+
   #skipTo(feed: FeedReader, position: number): void {
     const { remotes, clock } = this.#deps;
     const nowMs = clock.nowMs();

@@ -257,6 +257,22 @@ describe('an idle replicator', () => {
     expect(sent).toHaveLength(2 * (1 + 1000 / 10));
   });
 
+  test('sleeps while a thread sends its own writes, which peers confirm every 20 ms', () => {
+    const { timers, replicator, progress, view, rig, sent } = openIdle();
+    const [feed] = rig.store.openFeeds(0, 'peers');
+    const housekeeping = vi.spyOn(replicator.repairs, 'tick');
+    sent.length = 0;
+    progress.requestTick();
+    for (let ms = 0; ms < 2000; ms++) {
+      if (ms % 20 === 19) progress.shares.confirm(0, feed?.head ?? 0, view.topology?.version ?? 0);
+      timers.runUntilIdle();
+      rig.set('key', 'v');
+      timers.advance(1);
+    }
+    expect(sent).toEqual([]);
+    expect(housekeeping.mock.calls.length).toBeLessThan(8);
+  });
+
   test('spaces out its housekeeping under writes', () => {
     const { replicator, write } = openIdle();
     const housekeeping = vi.spyOn(replicator.repairs, 'tick');
