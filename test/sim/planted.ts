@@ -390,6 +390,7 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
   },
   'nothing-forgotten': {
     scenario: 'replaced',
+    from: 11,
     file: 'src/cluster/repair/forgetting.js',
     find: 'gap.untilMs <= gap.fromMs',
     replace: 'true',
@@ -418,6 +419,7 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
   },
   'backlog-dropped': {
     scenario: 'replaced',
+    from: 15,
     file: 'src/cluster/remote/backlog.js',
     find: 'deps.hints &&',
     replace: 'undefined &&',
@@ -470,6 +472,7 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
   },
   'unanswered-write-repeated': {
     scenario: 'replaced',
+    from: 6,
     file: 'src/cluster/coordinator/relay.js',
     find: '!isUnsent && !calls.isRepeatable(request.bytes)',
     replace: 'false',
