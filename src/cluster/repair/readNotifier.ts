@@ -166,8 +166,12 @@ export class ReadNotifier {
     };
     return new RecordFetcher(deps, {
       // A node that may have missed writes must not spread values whose successors were evicted.
+      // One that is cut off loses its lease long before it learns that it was demoted.
       shouldContinue: () =>
-        isConnected(id) && !progress.replicaState.mayBeStale && !view.mayHaveDiverged,
+        isConnected(id) &&
+        progress.replicaState.hasLease(clock.nowMs()) &&
+        !progress.replicaState.mayBeStale &&
+        !view.mayHaveDiverged,
       onBatch: ({ repaired }) => {
         this.stats.copied += repaired;
         return Math.ceil(this.#bandwidth.take(0));
