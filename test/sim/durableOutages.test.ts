@@ -1,7 +1,7 @@
 /** Durable databases through long outages, lost data and restarts of all nodes. */
 import { afterEach, beforeAll, expect, it } from 'vitest';
 import type { Flags } from '../../src/config/layers.js';
-import { FLAG_VERSION, OP_PURGE } from '../../src/protocol/wire.js';
+import { FLAG_VERSION, OP_GET, OP_PURGE } from '../../src/protocol/wire.js';
 import { loadScriptEngine } from '../../src/redis/scripting/evalCommands.js';
 import { PEER } from '../../src/security/principal.js';
 import { membersOf } from '../../src/topology/topology.js';
@@ -125,6 +125,33 @@ it('undoes no delete whose tombstone is gone, when all nodes restart', async () 
   expect(cluster.node(master).peek('jobs', QUEUE.database).version).toBeFalsy();
   await fixture.stabilize();
   expect(await fixture.run(behind, 'LLEN jobs')).toBe('OK :0');
+});
+
+it('lets no successor that cannot hold a value serve the one before, and says why', async () => {
+  const fixture = await Fixture.start(3, ONE_QUEUE);
+  const { cluster } = fixture;
+  const [master] = await fixture.roles();
+  const owners = cluster.node(master).view.chainOf(QUEUE_KEY);
+  const [, small = '', other = ''] = owners.map(({ id }) => id);
+  const restart = async (flags: Flags): Promise<void> => {
+    await cluster.stop(small, 'SIGKILL');
+    await cluster.start(small, flags);
+    await fixture.stabilize();
+  };
+  const read = async (via: string): Promise<string> =>
+    (await fixture.send(via, { opcode: OP_GET, key: 'price' })).slice(0, 11);
+  await restart({ 'max-value': '16kb' });
+  expect(await fixture.set(master, 'price', 'old')).toBe('OK');
+  await cluster.sleep(cluster.lagMs);
+  expect(await fixture.set(master, 'price', 'new'.padEnd(100_000, '.'))).toBe('OK');
+  await cluster.sleep(1_000);
+  expect(cluster.node(master).durableIssue).toContain(`${small}: a value exceeds its max-value`);
+  await cluster.stop(master, 'SIGKILL');
+  await cluster.sleep(DEMOTION_MS);
+  expect([await read(small), await read(other)]).toEqual(['UNAVAILABLE', 'UNAVAILABLE']);
+  await cluster.start(master);
+  await restart({ 'max-value': '512kb' });
+  expect(await read(small)).toBe('OK new.....');
 });
 
 const RESTARTS = [

@@ -1,6 +1,7 @@
 /**
  * Routes the requests for durable databases, alike under all strategies. They run on the agreed
- * master, which no node bypasses. Without one, only reads at level `one` go on, on any owner.
+ * master, which no node bypasses. Without one, only reads at level `one` go on: on a master that
+ * has completed its takeover, and on any owner that is cut off from the majority.
  */
 import { CLEAR_ALL } from '../../base/databases.js';
 import { isRead } from '../../protocol/commands.js';
@@ -43,6 +44,8 @@ export function routeDurable(
   if (master?.id === view.self) {
     const route = routeAtMaster(deps, request);
     if (route !== HANDOVER || !mayBeStale) return route;
+    // Before its takeover has ended, this node's copy may lack acknowledged writes.
+    if (servesOf(deps, key) === SERVES.nothing) return HANDOVER;
     const isStalled = progress.durable.phase === PHASE.stalled || lacksMaster(view, progress, key);
     return isStalled ? LOCAL : HANDOVER;
   }
@@ -53,7 +56,12 @@ export function routeDurable(
   return session.isPeer ? HANDOVER : { kind: 'forward', targets: view.groupsOf(key)[0] ?? [] };
 }
 
-function routeAtMaster({ view, progress }: Deps, request: RoutedRequest): Route {
+function servesOf({ view, progress }: Deps, key: Uint8Array): number {
+  return progress.durable.serves(durablePartitionOf(view.topology as Topology, key));
+}
+
+function routeAtMaster(deps: Deps, request: RoutedRequest): Route {
+  const { view, progress } = deps;
   const { opcode, key } = request;
   const { durable, replicaState } = progress;
   const rerouted = replicaState.isReadOnly ? routeAroundDisk(view, progress, request) : undefined;
@@ -61,7 +69,7 @@ function routeAtMaster({ view, progress }: Deps, request: RoutedRequest): Route 
   const isWrite = !isRead(opcode);
   if (isWrite && progress.isSkewExceeded) return routeSkewedWrite(view, key);
   if (!mayActAsMaster(view, progress, key)) return HANDOVER;
-  const serves = durable.serves(durablePartitionOf(view.topology as Topology, key));
+  const serves = servesOf(deps, key);
   if (serves >= (isWrite ? SERVES.writes : SERVES.reads)) return isWrite ? DURABLE : LOCAL;
   return durable.phase === PHASE.stalled ? HANDOVER : TAKEOVER;
 }

@@ -19,9 +19,12 @@ export interface DurableStatus {
   readonly issue: string | undefined;
 }
 
+const describeRefusal = (status: number): string =>
+  status === STATUS.TOO_LARGE ? 'a value exceeds its max-value' : statusName(status);
+
 function describeCatchUp({ id, refusal, catchingUp }: Follower): string {
   if (refusal !== STATUS.OK)
-    return `cannot copy durable databases to ${id}: ${statusName(refusal)}`;
+    return `cannot copy durable databases to ${id}: ${describeRefusal(refusal)}`;
   const issue = `is copying durable databases to ${id}`;
   const stage = [...catchingUp.values()].find((it) => it.stage !== undefined)?.stage;
   if (stage === undefined) return issue;
