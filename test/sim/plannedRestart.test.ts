@@ -17,7 +17,11 @@ const PAGES = namesOf('page', 120);
 const PAGE = 'p'.repeat(15_000);
 
 /** n1 is stopped while pages evict the keys from the others. It has room for all of them. */
-async function countKeptKeys(hintBytes: number, restarted: readonly string[]): Promise<number> {
+async function countKeptKeys(
+  hintBytes: number,
+  restarted: readonly string[],
+  missed: readonly Command[] = PAGES.map((key) => ['SET', key, PAGE]),
+): Promise<number> {
   const world = new World(1);
   for (let n = 0; n < 3; n++) world.addHost();
   const cluster = new SimulatedQueueCluster(world, { 'max-value': '32kb', policy: 'lru' }, 0);
@@ -35,7 +39,9 @@ async function countKeptKeys(hintBytes: number, restarted: readonly string[]): P
     await workload.waitWhile(() => reason);
   };
   const send = async (command: Command): Promise<void> => {
-    cluster.call('n2', CACHE, [command], (reply) => expect(reply).toBe('OK'));
+    cluster.call('n2', CACHE, [command], (reply) =>
+      expect(reply).toBe(command[0] === 'SET' ? 'OK' : 1),
+    );
     await cluster.sleep(10);
   };
   const settle = async (): Promise<void> => {
@@ -50,7 +56,7 @@ async function countKeptKeys(hintBytes: number, restarted: readonly string[]): P
   for (const key of KEYS) await send(['SET', key, 'value']);
   await settle();
   await stop('n1');
-  for (const key of PAGES) await send(['SET', key, PAGE]);
+  for (const command of missed) await send(command);
   await cluster.sleep(cluster.lagMs);
   expect([countOn('n2'), countOn('n3')]).toEqual([0, 0]);
   for (const id of restarted) await stop(id);
@@ -71,4 +77,11 @@ it('keeps them also if the nodes with its hints restart in order', VARIANT, asyn
 
 it('a node that has missed more drops the keys that the others have evicted', async () => {
   expect(await countKeptKeys(100 * KIB, [])).toBe(0);
+});
+
+it('drops them also after a missed touch, whose version is as old as its value', async () => {
+  const touches = KEYS.map((key): Command => ['EXPIRE', key, '1']);
+  // These are in another slot, and so do not raise the eviction watermarks of the keys.
+  const pages = PAGES.map((key): Command => ['SET', `{other}${key}`, PAGE]);
+  expect(await countKeptKeys(100 * KIB, [], [...pages.slice(0, 20), ...touches, ...pages])).toBe(0);
 });

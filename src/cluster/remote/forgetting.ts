@@ -4,13 +4,14 @@
  * that they have replaced. So it withholds its older items from clients (`withholdRequest.ts`),
  * while this node walks its keys. A copy that is older than the last lost write is removed if
  *
- *   - this node has a later write of the key, from the gap or after it, or
- *   - it lacks the key, and has evicted such a write in its slot.
+ *   - this node has a later version of the key, or
+ *   - it lacks the key, and has evicted that version or a later one in its slot. That may be from
+ *     before the gap, because a touch keeps the time of its value.
  *
  * That includes what the member has written during the outage: nothing tells whether this cluster
  * wrote the key too. A cache that is not full removes nothing, and durable databases are exempt.
  */
-import { clearVersionOf, databaseOf, higherVersion } from '../../base/databases.js';
+import { clearVersionOf, databaseOf } from '../../base/databases.js';
 import { interrupt, type Task } from '../../base/task.js';
 import { firstVersionAt, versionTimeMs } from '../../base/versionTime.js';
 import { hasValue } from '../../pipeline/walk.js';
@@ -48,7 +49,7 @@ export interface ForgettingDeps {
 /** Covers the time from a write to its queue, and the resolution of the lag. */
 const MARGIN_MS = 2_000;
 
-/** No write of the gap has a lower version. */
+/** No write of the gap has a lower version, except for a touch. */
 export function firstVersionOf({ sinceMs }: Pick<Gap, 'sinceMs'>): bigint {
   return firstVersionAt(Math.max(0, Math.floor(sinceMs) - MARGIN_MS));
 }
@@ -57,13 +58,13 @@ export function firstVersionOf({ sinceMs }: Pick<Gap, 'sinceMs'>): bigint {
 export function* forgetPage(deps: ForgettingDeps, doubt: Doubt, page: Uint8Array): Task<number> {
   const { lostUntilMs, isShared } = doubt;
   const { clearVersions } = deps.store;
-  const first = firstVersionOf(doubt);
   const doubtful = requestsOf(page).filter(
     (offer) => versionTimeMs(versionOf(offer)) <= lostUntilMs && hasValue(firstRequest(offer)),
   );
   // A clear is local to its cluster, so it must not count as a later write.
-  const offers = offersAtLeast(doubtful, (offer) =>
-    higherVersion(first, clearVersionOf(clearVersions, databaseOf(keyOf(offer))) + 1n),
+  const offers = offersAtLeast(
+    doubtful,
+    (offer) => clearVersionOf(clearVersions, databaseOf(keyOf(offer))) + 1n,
   );
   const verdicts = yield* executeAll(deps.local, offers);
   const removals = doubtful

@@ -3,16 +3,18 @@
  * peer still has. If the peer has evicted such a write, or its tombstone, nothing replaces the
  * node's older copy. So each repair from a peer ends with this check:
  *
- *   the peer has evicted a write made since the last repair from it      (its eviction watermarks)
- *   and some member may have lost a write for this node in that time     (`lostWrites.ts`)
+ *   the peer has evicted keys                                          (its eviction watermarks)
+ *   and a write for this node may have been lost since the last repair (`lostWrites.ts`)
  *   ─▶ drop the older keys that the peer lacks, unless an owner that has missed nothing has them
+ *
+ * The age of the evicted versions proves nothing, because a touch keeps the time of its value.
  *
  * Both conditions are rare together, and a cache that is not full meets neither. A dropped key
  * leaves no tombstone, because it may be valid. Keys are dropped before the repair counts, and so
  * before a node that catches up becomes a master or passes its keys on.
  */
 import { all, interrupt, pause, type Task } from '../../base/task.js';
-import { firstVersionAt, versionTimeMs } from '../../base/versionTime.js';
+import { versionTimeMs } from '../../base/versionTime.js';
 import { OFFERS, type Selection, selectsNothing, walk } from '../../pipeline/walk.js';
 import { STATUS } from '../../protocol/status.js';
 import type { Store } from '../../store/store.js';
@@ -25,7 +27,6 @@ import {
   keyOf,
   OFFER,
   offerFrame,
-  offersAtLeast,
   purgeFrame,
   requestsOf,
   type SendBatch,
@@ -88,10 +89,9 @@ export class Forgetting {
     const { store, hints, lostWrites, isEmpty, clock, view } = this.#deps;
     // A node that started empty knows nothing of earlier writes, so what it lacks proves nothing.
     const fromMs = isEmpty ? Math.max(sinceMs, this.#startMs) : sinceMs;
-    const evicted = store.highestEvictedVersion;
     const unreported = view.peerIds.filter((id) => hints.needsRepair(id));
     return {
-      evictedFromMs: evicted > 0n && evicted >= firstVersionAt(fromMs) ? fromMs : undefined,
+      evictedFromMs: store.highestEvictedVersion > 0n ? fromMs : undefined,
       lostUntilMs: unreported.includes(peer) ? Math.ceil(clock.nowMs()) : lostWrites.untilMs(peer),
       lostFor: [...new Set([...unreported, ...lostWrites.peersSince(sinceMs)])],
       hasHints: hints.countFor(peer) > 0,
@@ -157,11 +157,7 @@ export class Forgetting {
   *#dropUnconfirmed(peer: string, page: Uint8Array, gap: Gap): Task<number> {
     const { view, progress, client, store, sendLocalBatch } = this.#deps;
     const older = requestsOf(page).filter((it) => versionTimeMs(versionOf(it)) <= gap.untilMs);
-    const first = firstVersionAt(gap.fromMs);
-    const verdicts = yield* this.#offer(
-      peer,
-      offersAtLeast(older, () => first),
-    );
+    const verdicts = yield* this.#offer(peer, offerFrame(older));
     const doubtful = new Set(older.filter((_, n) => verdicts[n] === OFFER.evicted));
     const isWitness = (id: string): boolean =>
       id !== peer &&

@@ -26,6 +26,7 @@ import {
   OP_DELETE,
   OP_GET,
   OP_MERGE,
+  OP_PURGE,
   OP_RESYNC,
   OP_SCAN,
   OP_WATCH_TOPOLOGY,
@@ -397,6 +398,22 @@ describe('after an outage in which this node has evicted its writes', () => {
       return cluster.report().lagMs === 0;
     });
     expect(valueOn(remote.node, 'kept')).toBe('v');
+  });
+
+  it('the member drops a key whose evicted touch has the old version of its value', async () => {
+    const { remote, local, settle } = await setUpOutage(true);
+    const version = firstVersionAt(local.timers.nowMs() - 60_000);
+    merge(remote.node, 'touched', version, 'v');
+    merge(local, 'touched', version + 1n, 'v');
+    // Without peers, the floor that a purge raises serves as the watermark.
+    const purge = { opcode: OP_PURGE, flags: FLAG_VERSION, key: 'touched', version: version + 1n };
+    local.pipeline.callLocal(requestFrame({ id: 0, ...purge }), ignore);
+    remote.heal();
+    await settle();
+    expect([valueOn(remote.node, 'touched'), valueOn(remote.node, 'kept')]).toEqual([
+      undefined,
+      'v',
+    ]);
   });
 
   it('the member withholds its keys until an interrupted walk has ended', async () => {
