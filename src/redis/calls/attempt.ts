@@ -394,7 +394,9 @@ export class Attempt implements ScriptHost, TransactionHost {
     } else if (outcome === OUTCOME.OVER_BUDGET && isAlone && this.#mayLiftBudget()) {
       this.#call.hasBudget = false;
       return 'again';
-    } else return this.#resultOf(outcome);
+    } else if (outcome === OUTCOME.MALFORMED && commandEnd - commandAt > this.#deps.maxValueBytes)
+      return STATUS.TOO_LARGE;
+    else return this.#resultOf(outcome);
     return STATUS.OK;
   }
 

@@ -136,6 +136,12 @@ test('a call runs only if its watched keys are unchanged', async () => {
   ]);
 });
 
+test('an oversized command from a larger node is too large, and not malformed', async () => {
+  const f = await Fixture.start();
+  const oversized = call(['set', 'k', 'x'.repeat(8 * MIB)]);
+  expect(f.runFor(0, [oversized], f.session(PEER))).toEqual(['TOO_LARGE']);
+});
+
 test('a malformed call is refused, and the session continues', async () => {
   const f = await Fixture.start();
   const valid = call('set k v');
