@@ -150,6 +150,8 @@ it('lets no successor that cannot hold a value serve the one before, and says wh
   await cluster.sleep(DEMOTION_MS);
   expect([await read(small), await read(other)]).toEqual(['UNAVAILABLE', 'UNAVAILABLE']);
   await cluster.start(master);
+  await cluster.sleep(DEMOTION_MS);
+  expect(cluster.node(small).durableIssue).toContain('because a value exceeds its max-value');
   await restart({ 'max-value': '512kb' });
   expect(await read(small)).toBe('OK new.....');
 });

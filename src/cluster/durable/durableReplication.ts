@@ -89,6 +89,8 @@ interface Term {
   takeovers: number;
   /** The nodes that have answered the last takeover that has ended. */
   answered: ReadonlySet<string>;
+  /** Whether that takeover has failed on a value that is too large for this node. */
+  isTooLarge: boolean;
   /** When the next takeover may start. Infinity while one is running. */
   takeoverAtMs: number;
 }
@@ -311,6 +313,7 @@ export class DurableReplication {
       promises: new Map(),
       takeovers: 0,
       answered: new Set(),
+      isTooLarge: false,
       takeoverAtMs: 0,
     };
   }
@@ -514,6 +517,7 @@ export class DurableReplication {
     });
     runTask(attempt(takeover.run()), () => {
       term.answered = takeover.answered;
+      term.isTooLarge = takeover.isTooLarge;
       const delayMs = backoffMs(term.takeovers++, POLL_MS, MAX_RETRY_MS);
       term.takeoverAtMs = clock.monotonicMs() + delayMs;
       this.#reviewSoon();

@@ -19,8 +19,16 @@ export interface DurableStatus {
   readonly issue: string | undefined;
 }
 
+interface TermState {
+  readonly own: ReadonlyMap<number, ReplicaSet>;
+  readonly answered: ReadonlySet<string>;
+  readonly isTooLarge: boolean;
+}
+
+const TOO_LARGE = 'a value exceeds its max-value';
+
 const describeRefusal = (status: number): string =>
-  status === STATUS.TOO_LARGE ? 'a value exceeds its max-value' : statusName(status);
+  status === STATUS.TOO_LARGE ? TOO_LARGE : statusName(status);
 
 function describeCatchUp({ id, refusal, catchingUp }: Follower): string {
   if (refusal !== STATUS.OK)
@@ -35,7 +43,7 @@ function describeCatchUp({ id, refusal, catchingUp }: Follower): string {
 export function durableStatusOf(
   { view, progress }: Pick<NodeContext, 'view' | 'progress'>,
   master: Master,
-  { own, answered }: { own: ReadonlyMap<number, ReplicaSet>; answered: ReadonlySet<string> },
+  { own, answered, isTooLarge }: TermState,
 ): DurableStatus {
   const waiting = [...own].filter(([partition]) => master.serves(partition) !== SERVES.writes);
   const lagging = [...master.lagging().keys()];
@@ -50,7 +58,8 @@ export function durableStatusOf(
   if (waiting.length > 0) {
     const verb = progress.durable.phase === PHASE.stalled ? 'refuses' : 'delays';
     const ids = [...new Set(awaited)].sort().join(', ') || 'its threads';
-    issues.unshift(`${verb} writes to durable databases while it waits for ${ids}`);
+    const cause = isTooLarge ? `because ${TOO_LARGE}` : `while it waits for ${ids}`;
+    issues.unshift(`${verb} writes to durable databases ${cause}`);
   }
   const issue = issues.join('; ') || undefined;
   return { waitingPartitions: waiting.length, laggingOwners: lagging.length, issue };

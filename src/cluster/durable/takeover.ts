@@ -65,7 +65,7 @@ import {
   isSamePosition,
   isWhole,
 } from './partitionLogs.js';
-import { applyEntries, applyLocally, claimAll } from './replicaService.js';
+import { applyEntries, claimAll } from './replicaService.js';
 import type { StampExchange } from './stampExchange.js';
 
 export interface TakeoverOptions {
@@ -114,6 +114,8 @@ function latestOf(answers: Answers): [id: string, position: Position] {
 export class Takeover {
   /** The other nodes that have answered. */
   readonly answered = new Set<string>();
+  /** Whether the latest history has a value that is too large for this node. */
+  isTooLarge = false;
   readonly #context: DurableContext;
   readonly #options: TakeoverOptions;
   readonly #claim: number;
@@ -339,7 +341,7 @@ export class Takeover {
       },
       shouldContinue: this.#options.shouldContinue,
     }).run();
-    const send = (part: Uint8Array) => this.#applyEarlyPart(part);
+    const send = (part: Uint8Array) => this.#tryToApply(batchOfEarlyPart(part));
     const makeRoom = (removal: Uint8Array) => this.#makeRoom(copy.records, positions, removal);
     for (const [name, minVersion] of copy.oversized) {
       const options = { ...copy, minVersion, send, makeRoom };
@@ -381,11 +383,14 @@ export class Takeover {
     if (!this.#options.shouldContinue()) interrupt();
   }
 
-  *#applyEarlyPart(request: Uint8Array): Task<number> {
+  *#tryToApply(batch: Batch): Task<number> {
     const { pipeline, logs } = this.#context;
     if (!this.#options.shouldContinue()) interrupt();
-    const batch = batchOfEarlyPart(request);
-    return yield* suspend<number>((done) => applyEntries(pipeline, logs, this.#claim, batch, done));
+    const status = yield* suspend<number>((done) =>
+      applyEntries(pipeline, logs, this.#claim, batch, done),
+    );
+    this.isTooLarge ||= status === STATUS.TOO_LARGE;
+    return status;
   }
 
   /**
@@ -403,8 +408,7 @@ export class Takeover {
   }
 
   *#apply(batch: Batch): Task {
-    if (!this.#options.shouldContinue()) interrupt();
-    yield* applyLocally(this.#context, this.#claim, batch);
+    if ((yield* this.#tryToApply(batch)) !== STATUS.OK) interrupt();
   }
 }
 
