@@ -25,7 +25,12 @@ import {
   OP_MERGE,
 } from '../../protocol/wire.js';
 import { copyInParts, type WritePart } from '../replication/partCopy.js';
-import { isRefusal, type RefusalDeps, removalBefore } from '../replication/refusedWrites.js';
+import {
+  isRefusal,
+  type RefusalDeps,
+  type RefusedWrite,
+  removalBefore,
+} from '../replication/refusedWrites.js';
 import { mergeRequest, peekFlags, type ReplicaResponse } from '../replication/replicaRequests.js';
 import { TOMBSTONE_GRACE_MS } from '../replication/replicatedWrite.js';
 import {
@@ -97,8 +102,8 @@ interface MergeFrame {
 }
 
 /** Removes the target's older copy of a key whose value it cannot hold. */
-function* removeOlder(deps: RecordFetcherDeps, key: Uint8Array, version: bigint): Task {
-  const removal = removalBefore(deps, key, version);
+function* removeOlder(deps: RecordFetcherDeps, write: RefusedWrite): Task {
+  const removal = removalBefore(deps, write);
   if (removal !== undefined) yield* execute(deps.target.sendBatch, removal);
 }
 
@@ -173,8 +178,10 @@ export class RecordFetcher {
     const key = keyOf(request);
     const send = requestSenderOf(source.sendBatch);
     let version = 0n;
+    let encoding = 0;
     const write: WritePart = (part, isLast) => {
       version = part.version ?? 0n;
+      encoding = part.encoding;
       return this.#mergePart(key, part, isLast);
     };
     let status = yield* copyInParts(send, key, write);
@@ -184,7 +191,7 @@ export class RecordFetcher {
     }
     const isFinal = FINAL_STATUSES.includes(status) || isRefusal(status);
     if (!isFinal || (NO_SPACE_STATUSES.includes(status) && waitsForRoom?.(key))) interrupt();
-    if (isRefusal(status)) yield* removeOlder(this.#deps, key, version);
+    if (isRefusal(status)) yield* removeOlder(this.#deps, { key, version, encoding, status });
   }
 
   *#mergePart(key: Uint8Array, part: ReplicaResponse, isLast: boolean): Task<number> {
@@ -215,10 +222,11 @@ class RecordBatch implements Applied {
   readonly #requests: readonly Uint8Array[];
   readonly #isFinished: Uint8Array;
   readonly #frames: MergeFrame[];
-  /** The source's version of each key that it has sent. */
+  /** The source's version and encoding of each key that it has sent. */
   readonly #versions: bigint[] = [];
-  /** The positions of the keys whose values the target cannot hold. */
-  readonly #refused: number[] = [];
+  readonly #encodings: number[] = [];
+  /** The writes whose values the target cannot hold. */
+  readonly #refused: RefusedWrite[] = [];
   readonly #nowMs: number;
   readonly #responses: Task;
 
@@ -258,9 +266,7 @@ class RecordBatch implements Applied {
     yield* attempt(this.#responses);
     for (const frame of this.#frames)
       if (frame.indexes.length > 0 && shouldContinue()) yield* this.#mergeFrame(frame);
-    for (const index of this.#refused)
-      if (shouldContinue())
-        yield* removeOlder(this.#deps, this.#keyOf(index), this.#versions[index] ?? 0n);
+    for (const write of this.#refused) if (shouldContinue()) yield* removeOlder(this.#deps, write);
   }
 
   #onRecord(index: number, response: ResponseReader): void {
@@ -277,13 +283,16 @@ class RecordBatch implements Applied {
     const version = response.version();
     const isTooLarge = bodyEnd - bodyAt > (this.#deps.maxValueBytes ?? Number.POSITIVE_INFINITY);
     this.#versions[index] = version ?? 0n;
+    this.#encodings[index] = response.encoding;
     if (version === undefined || this.#defer(version)) this.#isFinished[index] = 1;
-    else if (isTooLarge) this.#refuse(index);
+    else if (isTooLarge) this.#refuse(index, STATUS.TOO_LARGE);
     else this.#appendMerge(index, version, response);
   }
 
-  #refuse(index: number): void {
-    this.#refused.push(index);
+  #refuse(index: number, status: number): void {
+    const version = this.#versions[index] ?? 0n;
+    const encoding = this.#encodings[index] ?? 0;
+    this.#refused.push({ key: this.#keyOf(index), version, encoding, status });
     this.#isFinished[index] = 1;
   }
 
@@ -347,7 +356,7 @@ class RecordBatch implements Applied {
       if (status === STATUS.OK) {
         this.repaired++;
         this.bytes += sizes[id] as number;
-      } else if (isRefusal(status)) this.#refuse(index);
+      } else if (isRefusal(status)) this.#refuse(index, status);
       else if (status !== STATUS.EXISTS && !this.#skipUnreadable(status)) continue;
       this.#isFinished[index] = 1;
     }

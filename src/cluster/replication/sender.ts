@@ -324,7 +324,7 @@ export class Sender {
       state.isDone = true;
       state.status = STATUS.TOO_LARGE;
       this.#deps.onRejected(STATUS.TOO_LARGE);
-      this.#removeReplacedValues(bytes);
+      this.#removeReplacedValues(bytes, state.status);
       return;
     }
     state.pendingResponses = state.count + (fence?.expectsResponse === true ? 1 : 0);
@@ -335,9 +335,9 @@ export class Sender {
   }
 
   /** The removals leave with the next flush, which the frame's acknowledgement causes. */
-  #removeReplacedValues(frame: Uint8Array): void {
+  #removeReplacedValues(frame: Uint8Array, status: number): void {
     const isCopy = this.#firstId === WHOLE_VALUE_ID;
-    for (const removal of removalsFor(this.#deps, frame, isCopy)) this.putRequest(removal);
+    for (const removal of removalsFor(this.#deps, frame, status, isCopy)) this.putRequest(removal);
   }
 
   /** Discards all unacknowledged frames without passing them to `onDropped`. */
@@ -479,7 +479,7 @@ export class Sender {
       if (state.minFutureVersion < ABOVE_ALL_VERSIONS)
         this.#deps.onFutureTimestamp(this.#outbox.at(frame), state.minFutureVersion);
       state.isDone = true;
-      if (state.hasRefusal) this.#removeReplacedValues(this.#outbox.at(frame));
+      if (state.hasRefusal) this.#removeReplacedValues(this.#outbox.at(frame), state.status);
       this.#acknowledge();
     }
   }

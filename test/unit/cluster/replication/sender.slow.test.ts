@@ -6,7 +6,12 @@ import { Sender } from '../../../../src/cluster/replication/sender.js';
 import { requestFrame } from '../../../../src/protocol/request.js';
 import { firstRequest, RequestReader } from '../../../../src/protocol/requestReader.js';
 import { STATUS } from '../../../../src/protocol/status.js';
-import { FLAG_EXPIRY, FLAG_TOMBSTONE, FLAG_VERSION } from '../../../../src/protocol/wire.js';
+import {
+  FLAG_EXPIRY,
+  FLAG_TOMBSTONE,
+  FLAG_VERSION,
+  TYPE_LIST,
+} from '../../../../src/protocol/wire.js';
 import { MIB } from '../../../support/rig.js';
 import { seed } from '../../../support/seed.js';
 import { FLAG, OP } from '../../../support/wire.js';
@@ -228,6 +233,30 @@ describe('Sender and FanOut', () => {
       expect([pair.peer.get('refused'), pair.peer.get('applied')]).toEqual([undefined, 'new']);
     },
   );
+
+  test.each([
+    ['a value that is too large', STATUS.TOO_LARGE, 0, true],
+    ['no value that lacks only memory', STATUS.NO_SPACE, 0, false],
+    ['no collection', STATUS.TOO_LARGE, TYPE_LIST, false],
+  ])('remove from a durable database %s', (_, status, encoding, isRemoved) => {
+    const sent: Uint8Array[] = [];
+    const sender = new Sender({
+      ...NO_LOCAL_STORE,
+      limits: LIMITS,
+      onDropped: () => {},
+      onFutureTimestamp: () => {},
+      onRejected: () => {},
+      isDurable: () => true,
+    });
+    const merge = { opcode: OP.MERGE, flags: FLAG_VERSION, version: 7n, key: 'k', value: 'v' };
+    sender.connect((frame) => sent.push(frame.slice()));
+    sender.putRequest(requestFrame({ id: 0, ...merge, encoding }));
+    sender.flush();
+    sender.onResponse(firstRequest(sent.pop() as Uint8Array).id, status, 0);
+    sender.flush();
+    const removals = sent.map((frame) => firstRequest(frame).field(FLAG_VERSION));
+    expect(removals).toEqual(isRemoved ? [6n] : []);
+  });
 
   test("reject a write above the peer's frame limit without sending it", () => {
     const pair = new Pair();
