@@ -360,7 +360,7 @@ describe('help', () => {
     const help = stdout.replace(/\s+/g, ' ');
     expect(help).toContain('0 picks a free one (default: 7700) [ORLOP_PORT]');
     expect(help).toContain(
-      'by default a quarter of the available memory, at most 1gb [ORLOP_MEMORY]',
+      'by default a quarter of memory-limit, at most 1gb [ORLOP_MEMORY]',
     );
   });
 

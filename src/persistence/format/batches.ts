@@ -67,7 +67,7 @@ export function forEachRecord(
   }
 }
 
-/** Whether any valid block is marked as continued, which only durable databases cause. */
+/** Whether any valid block is marked as continued, which only transactions cause. */
 export function hasContinuedBlock(scan: FileScan): boolean {
   let isFound = false;
   forEachValidBlock(scan, FILE_HEADER_BYTES, ({ flags }) => {

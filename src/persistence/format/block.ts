@@ -26,7 +26,7 @@ export const BLOCK_HEADER_BYTES = 32;
 export const BLOCK_MAGIC = 0x4b4c424f;
 /** Marks the footer block. */
 export const FLAG_LAST = 1 << 0;
-/** Marks a block whose end may be within a transaction of a durable database. */
+/** Marks a block whose end may be within a transaction. */
 export const FLAG_CONTINUED = 1 << 1;
 const KNOWN_FLAGS = FLAG_LAST | FLAG_CONTINUED;
 /** Alignment of all blocks and records in a file. */
@@ -107,7 +107,9 @@ export function blockLength(bytes: Uint8Array, at: number): number {
  */
 export function hasEndedBatch(block: Uint8Array, seed: number, offset: number): boolean {
   // The loss of a sector that begins within the header leaves its length, and clears its flags.
-  if ((offset % SECTOR_BYTES) + BLOCK_HEADER_BYTES > SECTOR_BYTES) return false;
+  const sectorAt = SECTOR_BYTES - (offset % SECTOR_BYTES);
+  const sector = block.subarray(sectorAt, sectorAt + SECTOR_BYTES);
+  if (sectorAt < BLOCK_HEADER_BYTES && sector.every((byte) => byte === 0)) return false;
   const copy = Uint8Array.from(block);
   const words = wordsOf(copy, 0, BLOCK_HEADER_BYTES / WORD_BYTES);
   if (words[FLAGS] !== 0) return false;
