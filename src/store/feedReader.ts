@@ -242,9 +242,9 @@ export class FeedReader {
     this.#marked = this.head;
   }
 
-  /** Bytes published but not read, padding included. */
-  get unreadBytes(): number {
-    return (this.head - this.#position) >>> 0;
+  /** Whether the records that this reader has yet to read fill half of the ring. */
+  get isHalfUnread(): boolean {
+    return (this.head - this.#position) >>> 0 > this.#ringMask / 2;
   }
 
   /** Bytes published but not released, excluding a padding record at the tail. */

@@ -25,8 +25,8 @@ export interface DirectLinkDeps extends Pick<Runtime, 'timers' | 'random'> {
 export const DIRECT_FRAME_BYTES = 256 * 1024;
 /** The buffers of a thread's links keep this much together between turns. */
 const KEPT_BYTES = 8 * DIRECT_FRAME_BYTES;
-/** A peer counts as slow while its socket has not taken this much. */
-const MAX_UNSENT_BYTES = 512 * 1024;
+/** A peer counts as slow while its socket has not taken this many times what its link keeps. */
+const UNSENT_FACTOR = 8;
 
 export class DirectLink {
   readonly member: Member;
@@ -79,7 +79,7 @@ export class DirectLink {
   /** Sends the frame, or drops it and returns false if the peer is slow or could not take it. */
   send(): boolean {
     const { frame } = this;
-    const isSlow = (this.#link.unsentBytes ?? 0) > MAX_UNSENT_BYTES;
+    const isSlow = (this.#link.unsentBytes ?? 0) > UNSENT_FACTOR * this.#keptBytes;
     const send = isSlow || frame.at > this.#maxFrameBytes ? undefined : this.#send;
     send?.(frame.frame());
     frame.clear(this.#keptBytes);

@@ -2,7 +2,6 @@
  * The fan-out's side of the threads' direct streams (`directStream.ts`). It moves the fan-out's
  * readers past the records that need no sending, and tells when the fan-out must read the others.
  */
-import { MIB } from '../../base/sizes.js';
 import type { FeedReader } from '../../store/feedReader.js';
 import { ACK_DELAY_MS } from './ackCollector.js';
 import type { NodeContext } from './nodeContext.js';
@@ -17,8 +16,6 @@ export interface SentRecordsDeps extends Pick<NodeContext, 'clock' | 'view' | 'p
 
 /** The records of a feed are sent again if none of them is confirmed for this long. */
 const MAX_STALL_MS = 5 * ACK_DELAY_MS;
-/** The same holds for this many, which are half of the smallest feed. */
-const MAX_UNCONFIRMED_BYTES = 4 * MIB;
 
 export class SentRecords {
   /** Whether the last `skipConfirmed` has found a feed with records, and could skip none. */
@@ -62,7 +59,7 @@ export class SentRecords {
       this.#stalls[feedIndex] = stall;
       this.isStalled ||= !isConfirmed;
       this.#isOverdue ||= nowMs - stall.sinceMs >= MAX_STALL_MS;
-      this.#isOverdue ||= feed.unreadBytes >= MAX_UNCONFIRMED_BYTES;
+      this.#isOverdue ||= feed.isHalfUnread;
     }
   }
 
