@@ -67,6 +67,10 @@ export class DirectLink {
     return this.#send !== undefined;
   }
 
+  get isSlow(): boolean {
+    return (this.#link.unsentBytes ?? 0) > UNSENT_FACTOR * this.#keptBytes;
+  }
+
   /** Starts a frame if there is none. The requests that follow must have this `id`. */
   begin(fence: Uint8Array, id: number): FrameWriter {
     const { frame } = this;
@@ -76,11 +80,10 @@ export class DirectLink {
     return frame;
   }
 
-  /** Sends the frame, or drops it and returns false if the peer is slow or could not take it. */
+  /** Sends the frame, or drops it and returns false if the peer could not take it. */
   send(): boolean {
     const { frame } = this;
-    const isSlow = (this.#link.unsentBytes ?? 0) > UNSENT_FACTOR * this.#keptBytes;
-    const send = isSlow || frame.at > this.#maxFrameBytes ? undefined : this.#send;
+    const send = frame.at > this.#maxFrameBytes ? undefined : this.#send;
     send?.(frame.frame());
     frame.clear(this.#keptBytes);
     this.count = 0;

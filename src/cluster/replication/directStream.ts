@@ -183,6 +183,10 @@ export class DirectStream implements WriteSink {
       else this.#lacksOwner = true;
       return;
     }
+    if (link.count === 0 && link.isSlow) {
+      this.#lacksOwner = true;
+      return;
+    }
     const frame = link.begin(this.#currentFence(), this.#nextId);
     encodeReplicatedWrite(frame, this.#nextId, feed, nowMs);
     if (frame.at >= DIRECT_FRAME_BYTES) this.#send(link);
