@@ -14,7 +14,7 @@ import {
   trace,
 } from '@opentelemetry/api';
 import { VERSION } from '../base/version.js';
-import { TRACING_CHANNELS, type TraceMessage } from '../client/tracing.js';
+import { TRACING_CHANNELS, type TraceMessage } from '../client/telemetry/tracing.js';
 import { checkOptions, optionNames } from '../protocol/arguments.js';
 import { OrlopError, StatusError } from '../protocol/errors.js';
 import { readText } from '../protocol/text.js';

@@ -10,7 +10,7 @@
 import type { Clock } from '../base/clock.js';
 import type { ClusterNode } from '../cluster/clusterNode.js';
 import type { Forwarder } from '../cluster/transport/forwarder.js';
-import type { Service } from '../pipeline/services.js';
+import type { Service } from '../pipeline/stages/services.js';
 import { copyBytes } from '../protocol/bytes.js';
 import type { StatusError } from '../protocol/errors.js';
 import { requestFrame } from '../protocol/request.js';

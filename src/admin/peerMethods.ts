@@ -1,7 +1,7 @@
 /** The methods of the admin RPC by which a node asks its peers for their part of an operation. */
 import type { AdminRpc } from '../cluster/transport/adminRpc.js';
 import type { SettingsChange } from '../config/runningSettings.js';
-import type { MonitorQuery, MonitorReport } from '../pipeline/requestMonitor.js';
+import type { MonitorQuery, MonitorReport } from '../pipeline/monitoring/requestMonitor.js';
 import type { HitRatioCurve } from '../protocol/http/hitRatioCurve.js';
 import type { Origin } from '../security/audit.js';
 import type { NodeReports, Topic } from './diagnostics/nodeReports.js';

@@ -1,5 +1,5 @@
 /** Normalizes the node addresses given on the command line. */
-import { parseAddress, requireTls } from '../client/address.js';
+import { parseAddress, requireTls } from '../client/connection/address.js';
 
 export const DEFAULT_URL = 'ws://127.0.0.1:7700';
 export const DEFAULT_TLS_URL = 'wss://127.0.0.1:7700';

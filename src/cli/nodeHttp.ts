@@ -6,7 +6,7 @@ import { buffer, json } from 'node:stream/consumers';
 import { InputError, messageOf } from '../base/errors.js';
 import { tryParseJson } from '../base/json.js';
 import { systemTimers, type Timer } from '../base/timers.js';
-import { toConnectionOptions } from '../client/nodeTls.js';
+import { toConnectionOptions } from '../client/platform/nodeTls.js';
 import { DisconnectedError, errorOfStatus, OrlopError, TimeoutError } from '../protocol/errors.js';
 import { parsePasswordToken } from '../protocol/hello.js';
 import { readProblem } from '../protocol/http/problem.js';

@@ -1,7 +1,7 @@
 /** Prints the keys of a scan, one per line. */
 import { isUtf8 } from 'node:buffer';
 import { asBuffer } from '../base/asBuffer.js';
-import { jsonKeyOf } from '../pipeline/sampledKey.js';
+import { jsonKeyOf } from '../pipeline/monitoring/sampledKey.js';
 import { escapeBytes } from '../prompt/replies.js';
 import { print, type Shell, waitForDrain } from './context.js';
 import { jsonText, printable } from './formatValue.js';

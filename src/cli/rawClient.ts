@@ -1,11 +1,11 @@
 /** Sends requests that `Client` has no method for, routed to the owners of their keys. */
 import { systemClock } from '../base/clock.js';
 import { systemRuntime } from '../base/runtime.js';
-import { parseAddress } from '../client/address.js';
-import { nodeSockets } from '../client/nodeSocket.js';
+import { type ReadResult, submitRequest } from '../client/calls/singleCall.js';
+import { parseAddress } from '../client/connection/address.js';
 import { levelNumber, resolveOptions } from '../client/options.js';
+import { nodeSockets } from '../client/platform/nodeSocket.js';
 import { Router } from '../client/routing/router.js';
-import { type ReadResult, submitRequest } from '../client/singleCall.js';
 import type { ConsistencyLevel } from '../protocol/consistencyLevel.js';
 import type { Request } from '../protocol/request.js';
 import { pingRequest } from '../protocol/requestBuilders.js';

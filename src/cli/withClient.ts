@@ -3,7 +3,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { codeOf, InputError, messageOf } from '../base/errors.js';
 import { withResolvers } from '../base/promises.js';
 import { systemTimers } from '../base/timers.js';
-import { parseAddress } from '../client/address.js';
+import { parseAddress } from '../client/connection/address.js';
 import type { ClientEvent } from '../client/events.js';
 import { type Client, connect } from '../client/index.js';
 import { DisconnectedError } from '../protocol/errors.js';

@@ -19,6 +19,9 @@ export type {
 } from '../protocol/transactionBuilder.js';
 export type { TypedValue, ValueEncoding } from '../protocol/typedValue.js';
 export type { GetOptions, TagOptions } from './caching/tags.js';
+export type { ReadYourWritesSession } from './calls/readYourWrites.js';
+export type { CommandArgument, CommandOptions } from './calls/redisCall.js';
+export type { CommandReply } from './calls/redisReply.js';
 export { Client, type CloseOptions } from './client.js';
 export type { ElementOf, Elements, ElementValue, Entries } from './collections/elements.js';
 export type { Hashes } from './collections/hashes.js';
@@ -36,7 +39,6 @@ export type { ClientEvent, EventListener } from './events.js';
 export type { KeyScanOptions } from './keyScan.js';
 export { Keyspace, Namespace, type NamespaceKey } from './keyspace.js';
 export type { Lock, LockOptions } from './lock.js';
-export { exportToOpenTelemetry, exportToPrometheus } from './metrics.js';
 export type { NearCacheStats } from './nearCache/nearCache.js';
 export type { NearCacheOptions } from './nearCache/options.js';
 export type {
@@ -49,10 +51,8 @@ export type {
 } from './options.js';
 export type { MessageListener, PublishOptions, SubscribeOptions, Subscription } from './pubSub.js';
 export type { RateLimitOptions, RateLimitResult } from './rateLimit.js';
-export type { ReadYourWritesSession } from './readYourWrites.js';
-export type { CommandArgument, CommandOptions } from './redisCall.js';
-export type { CommandReply } from './redisReply.js';
 export type { StrongCallOptions, StrongClient, StrongSetOptions } from './strong.js';
-export type { TraceMessage } from './tracing.js';
+export { exportToOpenTelemetry, exportToPrometheus } from './telemetry/metrics.js';
+export type { TraceMessage } from './telemetry/tracing.js';
 export type { NamespaceOptions } from './view.js';
 export type { WatchEvent, Watcher, WatchOptions } from './watch/watcher.js';

@@ -3,10 +3,10 @@ import { clockOf } from '../base/clock.js';
 import { systemRandom } from '../base/random.js';
 import { systemTimers } from '../base/timers.js';
 import { InvalidArgumentError } from '../protocol/errors.js';
-import { browserSocket } from './browserSocket.js';
 import { type Client, createClient } from './client.js';
 import type { ClientOptions } from './options.js';
-import { streamGzip } from './streamGzip.js';
+import { browserSocket } from './platform/browserSocket.js';
+import { streamGzip } from './platform/streamGzip.js';
 
 export * from './api.js';
 

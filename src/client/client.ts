@@ -18,7 +18,10 @@ import { readOk } from '../protocol/results.js';
 import type { SerializerOption } from '../protocol/serializer.js';
 import type { TypedValue } from '../protocol/typedValue.js';
 import { FLAG_PATTERN } from '../protocol/wire.js';
-import { AT_MOST_ONCE, IDEMPOTENT } from './call.js';
+import { AT_MOST_ONCE, IDEMPOTENT } from './calls/call.js';
+import type { ReadYourWritesSession } from './calls/readYourWrites.js';
+import type { CommandArgument, CommandOptions } from './calls/redisCall.js';
+import type { CommandReply } from './calls/redisReply.js';
 import { Keyspace } from './keyspace.js';
 import { acquireLock, type Lock, type LockOptions } from './lock.js';
 import { type CallOptions, type ClientOptions, timeoutOf } from './options.js';
@@ -29,13 +32,10 @@ import {
   type SubscribeOptions,
   type Subscription,
 } from './pubSub.js';
-import type { ReadYourWritesSession } from './readYourWrites.js';
-import type { CommandArgument, CommandOptions } from './redisCall.js';
-import type { CommandReply } from './redisReply.js';
 import type { Runtime } from './runtime.js';
 import { Shared } from './shared.js';
 import { StrongClient, type SubmitCall } from './strong.js';
-import { traced } from './tracing.js';
+import { traced } from './telemetry/tracing.js';
 import { View } from './view.js';
 import { Watcher, type WatchOptions } from './watch/watcher.js';
 

@@ -1,8 +1,8 @@
 /** The Node.js entry point of the client (`orlop/client`). */
 import { type Client, createClient } from './client.js';
-import { nodeRuntime } from './nodeRuntime.js';
-import { nodeSockets } from './nodeSocket.js';
 import type { ClientOptions } from './options.js';
+import { nodeRuntime } from './platform/nodeRuntime.js';
+import { nodeSockets } from './platform/nodeSocket.js';
 
 export * from './api.js';
 

@@ -6,7 +6,7 @@ import { CALL_OPTIONS, pingRequest, scanRequest } from '../protocol/requestBuild
 import { literalPrefixOf, MAX_PATTERN_BYTES, matchesGlob } from '../protocol/resp/glob.js';
 import { readOk, readScanPageViews } from '../protocol/results.js';
 import { textBytes } from '../protocol/text.js';
-import { changePolicy } from './call.js';
+import { changePolicy } from './calls/call.js';
 import type { CallOptions } from './options.js';
 import type { Peer } from './routing/peer.js';
 import { scanCluster } from './routing/scan.js';

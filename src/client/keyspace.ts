@@ -44,9 +44,11 @@ import type { Serializer } from '../protocol/serializer.js';
 import type { TagSnapshot } from '../protocol/taggedEntry.js';
 import { readText } from '../protocol/text.js';
 import { FLAG_WITH_LEASES } from '../protocol/wire.js';
-import type { Batch } from './batchCall.js';
-import { delBatch, GetBatch, setBatch } from './batches.js';
 import { type GetOptions, hasTags, type TagOptions } from './caching/tags.js';
+import type { Batch } from './calls/batchCall.js';
+import { delBatch, GetBatch, setBatch } from './calls/batches.js';
+import { copyArguments, type ReadResult } from './calls/singleCall.js';
+import type { Submitter } from './calls/submitter.js';
 import { Hashes } from './collections/hashes.js';
 import { Lists } from './collections/lists.js';
 import type { Multi, MultiResults } from './collections/multi.js';
@@ -57,9 +59,7 @@ import { type KeyScanOptions, scanNames } from './keyScan.js';
 import type { NearCacheStats } from './nearCache/nearCache.js';
 import type { CallOptions } from './options.js';
 import * as limiter from './rateLimit.js';
-import { copyArguments, type ReadResult } from './singleCall.js';
-import type { Submitter } from './submitter.js';
-import { traced } from './tracing.js';
+import { traced } from './telemetry/tracing.js';
 import type { NamespaceOptions, View } from './view.js';
 
 /** A key within a namespace. An integer stands for its digits. */

@@ -45,11 +45,11 @@ import {
 import type { Request } from '../protocol/request.js';
 import { checkKey, parseTtl } from '../protocol/requestBuilders.js';
 import { FIRST_ERROR, STATUS } from '../protocol/status.js';
-import { type CallPolicy, changePolicy, IDEMPOTENT, type LastContact } from './call.js';
-import type { ControlPath } from './controlPath.js';
+import { type CallPolicy, changePolicy, IDEMPOTENT, type LastContact } from './calls/call.js';
+import type { ReadResult } from './calls/singleCall.js';
+import type { ControlPath } from './connection/controlPath.js';
 import type { Runtime } from './runtime.js';
-import type { ReadResult } from './singleCall.js';
-import { type Tracer, traced } from './tracing.js';
+import { type Tracer, traced } from './telemetry/tracing.js';
 
 export interface LockOptions {
   /**

@@ -15,8 +15,8 @@ import { passwordToken } from '../protocol/hello.js';
 import type { SerializerOption } from '../protocol/serializer.js';
 import { requireWellFormed, textBytes } from '../protocol/text.js';
 import { MAX_CLIENT_NAME_BYTES } from '../protocol/wire.js';
+import { Liveness } from './connection/liveness.js';
 import type { EventListener } from './events.js';
-import { Liveness } from './liveness.js';
 import {
   type NearCacheOptions,
   type NearCacheSettings,

@@ -20,14 +20,14 @@ import { STATUS } from '../protocol/status.js';
 import { readText } from '../protocol/text.js';
 import { type Decode, encodeValue, encodingOf } from '../protocol/value.js';
 import { FLAG_PATTERN, OP_PUBLISH, OP_SUBSCRIBE, OP_UNSUBSCRIBE } from '../protocol/wire.js';
-import { AT_MOST_ONCE, IDEMPOTENT, type LastContact } from './call.js';
-import type { ConnectionObserver } from './connection.js';
-import { Dispatcher } from './dispatcher.js';
+import { AT_MOST_ONCE, IDEMPOTENT, type LastContact } from './calls/call.js';
+import { Dispatcher } from './calls/dispatcher.js';
+import { type ReadResult, submitRequest } from './calls/singleCall.js';
+import type { ConnectionObserver } from './connection/connection.js';
+import type { ExpectedIdentity } from './connection/nodeIdentity.js';
 import type { ClientEvent } from './events.js';
-import type { ExpectedIdentity } from './nodeIdentity.js';
 import type { CallOptions } from './options.js';
 import type { Router } from './routing/router.js';
-import { type ReadResult, submitRequest } from './singleCall.js';
 
 /** Receives a message and the name of its channel. A returned promise is not awaited. */
 export type MessageListener<T> = (message: T, channel: string) => unknown;

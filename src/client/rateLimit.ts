@@ -9,8 +9,8 @@ import type { Request } from '../protocol/request.js';
 import { incrRequest, parseTtl } from '../protocol/requestBuilders.js';
 import { readCounter } from '../protocol/results.js';
 import { FLAG_WITH_META } from '../protocol/wire.js';
+import type { ReadResult } from './calls/singleCall.js';
 import type { CallOptions } from './options.js';
-import type { ReadResult } from './singleCall.js';
 
 /** Options of `rateLimit`. */
 export interface RateLimitOptions extends Omit<CallOptions, 'nearCache'> {

@@ -1,7 +1,7 @@
 import type { Runtime as BaseRuntime } from '../base/runtime.js';
+import type { SocketFactory } from './connection/socket.js';
 import type { Settings } from './options.js';
-import type { SocketFactory } from './socket.js';
-import type { Tracer } from './tracing.js';
+import type { Tracer } from './telemetry/tracing.js';
 
 export type MaybePromise<T> = T | Promise<T>;
 

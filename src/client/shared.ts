@@ -5,18 +5,18 @@ import { SlotTable } from '../base/slotTable.js';
 import { Counters } from '../loading/counters.js';
 import { Flights } from '../loading/readThrough.js';
 import { ClosedError } from '../protocol/errors.js';
-import { parseAddress, requireTls } from './address.js';
 import type { PendingSnapshots } from './caching/tags.js';
-import { ControlPath } from './controlPath.js';
-import { HeldWrites } from './heldWrites.js';
+import { HeldWrites } from './calls/heldWrites.js';
+import { sessionOf } from './calls/readYourWrites.js';
+import { parseAddress, requireTls } from './connection/address.js';
+import { ControlPath } from './connection/controlPath.js';
 import type { LockDeps } from './lock.js';
 import { NearCaches } from './nearCache/nearCaches.js';
 import { type ClientOptions, resolveOptions } from './options.js';
 import { PubSubConnection } from './pubSub.js';
-import { sessionOf } from './readYourWrites.js';
 import { Router } from './routing/router.js';
 import type { ClientContext, Runtime } from './runtime.js';
-import type { Tracer } from './tracing.js';
+import type { Tracer } from './telemetry/tracing.js';
 import { ChangeStreams } from './watch/changeStreams.js';
 
 export class Shared {

@@ -40,8 +40,8 @@ import {
   transactionRequest,
 } from '../protocol/transactionBuilder.js';
 import { FLAG_EXPIRY, NAMESPACE_STRONG } from '../protocol/wire.js';
+import type { ReadResult } from './calls/singleCall.js';
 import type { CallOptions } from './options.js';
-import type { ReadResult } from './singleCall.js';
 
 /** Options of every strong call. There is no level, and a write is never sent twice. */
 export type StrongCallOptions = Pick<CallOptions, 'timeoutMs' | 'signal'>;

@@ -23,6 +23,7 @@ import type { SerializerOption } from '../protocol/serializer.js';
 import { requireWellFormed, textBytes } from '../protocol/text.js';
 import { Reads } from './caching/reads.js';
 import { type Send, Tags } from './caching/tags.js';
+import { type Scope, Submitter } from './calls/submitter.js';
 import { Commands } from './collections/commands.js';
 import { safeListener } from './events.js';
 import { KeyWaiters } from './keyWaiters.js';
@@ -30,7 +31,6 @@ import type { NearCache } from './nearCache/nearCache.js';
 import { type NearCacheOptions, resolveNearCacheOptions } from './nearCache/options.js';
 import { timeoutOf } from './options.js';
 import type { Shared } from './shared.js';
-import { type Scope, Submitter } from './submitter.js';
 
 /** Options of `namespace`. Each defaults to that of the client or namespace it is called on. */
 export interface NamespaceOptions<V = unknown> {

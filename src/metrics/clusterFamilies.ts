@@ -2,9 +2,9 @@
 import { SUPPORTED_VERSIONS } from '../base/clusterVersion.js';
 import { MS_PER_S } from '../base/durations.js';
 import type { ClusterNode } from '../cluster/clusterNode.js';
+import { WAIT_REASONS } from '../cluster/masters/roleState.js';
 import { PROBE_BOUNDS_MS } from '../cluster/membership/gossipStats.js';
 import { MEMBER_STATES } from '../cluster/membership/member.js';
-import { WAIT_REASONS } from '../cluster/rebalance/roleState.js';
 import { countDegradedPartitions } from '../topology/degradedPartitions.js';
 import { clusterVersionOf } from '../topology/versions.js';
 import type { ClusterView } from '../topology/view.js';

@@ -15,7 +15,7 @@ import { systemRuntime } from '../base/runtime.js';
 import { sleep, systemTimers } from '../base/timers.js';
 import { deserializeClusterState } from '../cluster/sharedClusterState.js';
 import { WalState } from '../persistence/wal/walState.js';
-import type { Limits } from '../pipeline/limits.js';
+import type { Limits } from '../pipeline/sessions/limits.js';
 import { SharedState } from '../pipeline/sharedState.js';
 import type { TlsCredentials } from '../security/tlsFiles.js';
 import { type ListenerFactory, loadListener } from '../server/listeners/chooseListener.js';

@@ -30,7 +30,7 @@ import { openFilesMax } from '../config/machine.js';
 import { eventRingBytes } from '../config/processBudget.js';
 import { shutdownTimeoutMs } from '../config/shutdownTimes.js';
 import { checkPlaintext } from '../config/tlsSettings.js';
-import { limitsOf } from '../pipeline/limits.js';
+import { limitsOf } from '../pipeline/sessions/limits.js';
 import { DRAINING, SERVING, SharedState } from '../pipeline/sharedState.js';
 import { DiskFailedError } from '../protocol/errors.js';
 import { TlsReloader } from '../security/tlsReloader.js';

@@ -1,7 +1,7 @@
 import type { Logger } from '../base/logger.js';
 import type { Config } from '../config/config.js';
 import { budgetWarning } from '../config/processBudget.js';
-import type { Limits } from '../pipeline/limits.js';
+import type { Limits } from '../pipeline/sessions/limits.js';
 import { coversHost, type TlsCredentials } from '../security/tlsFiles.js';
 
 /** Warns at startup about limits that exceed the machine's and would only fail under load. */

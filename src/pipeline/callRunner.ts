@@ -7,10 +7,10 @@ import type { StoreLane } from '../store/lane.js';
 import type { Store } from '../store/store.js';
 import type { ClusterView } from '../topology/view.js';
 import type { Executor, LogLink } from './executor.js';
-import type { FrameQueue } from './frameQueue.js';
-import type { RequestMonitor } from './requestMonitor.js';
+import type { RequestMonitor } from './monitoring/requestMonitor.js';
 import type { ScriptCacheLink } from './scriptCacheLink.js';
-import type { Session } from './session.js';
+import type { FrameQueue } from './sessions/frameQueue.js';
+import type { Session } from './sessions/session.js';
 import type { ThreadCounters } from './sharedState.js';
 import type { Stage } from './stage.js';
 

@@ -31,7 +31,7 @@ import type { RecordReader } from '../persistence/tier/recordReader.js';
 import type { WalState } from '../persistence/wal/walState.js';
 import { DONE, type StoreLane, WAIT } from '../store/lane.js';
 import type { InboxRequests } from './requestStats/inboxRequests.js';
-import type { Session } from './session.js';
+import type { Session } from './sessions/session.js';
 import { COUNTER, increment, type ThreadCounters } from './sharedState.js';
 import type { Deliver } from './stage.js';
 import { TierReads } from './tierReads.js';

@@ -22,7 +22,6 @@ import { ClientPrincipal, userOf } from '../security/clientPrincipal.js';
 import { LOCAL_REPLICA, type Principal, UNAUTHENTICATED } from '../security/principal.js';
 import type { Store } from '../store/store.js';
 import type { Member } from '../topology/topology.js';
-import { authorize, filterScans } from './authorization.js';
 import {
   BatchApplier,
   type BatchApplierDeps,
@@ -30,27 +29,28 @@ import {
   type BeforeBatchEnd,
 } from './batchApplier.js';
 import type { EngineOptions } from './callRunner.js';
-import { ComputedWrites, type ComputedWritesDeps } from './computedWrites.js';
 import { Executor, type ExecutorDeps } from './executor.js';
 import { FairQueue } from './fairQueue.js';
+import { offerFrame } from './monitoring/monitoredFrames.js';
+import { InboxRequests } from './requestStats/inboxRequests.js';
+import { CopyBuffer } from './requestStats/pendingRequests.js';
+import type { FailedRequest, RequestRecorder } from './requestStats/recorder.js';
+import type { Protocol } from './requestStats/requestTable.js';
+import { RequestTracker, type TrackerDeps } from './requestStats/requestTracker.js';
 import {
   FrameCall,
   type FrameCallback,
   LocalClient,
   type RecordedClient,
   type ResponseCallback,
-} from './localClient.js';
-import { offerFrame } from './monitoredFrames.js';
-import { InboxRequests } from './requestStats/inboxRequests.js';
-import { CopyBuffer } from './requestStats/pendingRequests.js';
-import type { FailedRequest, RequestRecorder } from './requestStats/recorder.js';
-import type { Protocol } from './requestStats/requestTable.js';
-import { RequestTracker, type TrackerDeps } from './requestStats/requestTracker.js';
-import type { Session } from './session.js';
-import { SessionMemory, type SessionMemoryLimits } from './sessionMemory.js';
+} from './sessions/localClient.js';
+import type { Session } from './sessions/session.js';
+import { SessionMemory, type SessionMemoryLimits } from './sessions/sessionMemory.js';
+import type { TokenState } from './sessions/tokenState.js';
 import { COUNTER, increment, type ThreadCounters } from './sharedState.js';
 import { type Confirm, type Deliver, DIRECT, type Stage } from './stage.js';
-import type { TokenState } from './tokenState.js';
+import { authorize, filterScans } from './stages/authorization.js';
+import { ComputedWrites, type ComputedWritesDeps } from './stages/computedWrites.js';
 
 export interface PipelineDeps
   extends Omit<ExecutorDeps, 'deliver' | 'inboxRequests' | 'onExecuted' | 'onResumed'>,

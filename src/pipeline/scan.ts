@@ -8,7 +8,7 @@ import { requestFrame } from '../protocol/request.js';
 import type { ResponseReader } from '../protocol/responseReader.js';
 import { STATUS } from '../protocol/status.js';
 import { FLAG_CURSOR, FLAG_LIMIT, FLAG_PEEK, OP_SCAN } from '../protocol/wire.js';
-import type { ResponseCallback } from './localClient.js';
+import type { ResponseCallback } from './sessions/localClient.js';
 
 /** Sends a request to a store. The callback is called once, asynchronously. */
 export type SendRequest = (request: Uint8Array, callback: ResponseCallback) => void;

@@ -1,6 +1,6 @@
 /** The interface between the request pipeline and the features that plug into it. */
 import type { Member } from '../topology/topology.js';
-import type { Session } from './session.js';
+import type { Session } from './sessions/session.js';
 
 /**
  * Hands on one message of responses, a view that is valid only during the call. A `closeCode` other

@@ -44,9 +44,9 @@ import {
 import { TIER } from '../security/principal.js';
 import type { Lane } from '../store/lane.js';
 import { type PendingRead, takePendingReads } from '../store/pendingReads.js';
-import { MAX_PENDING_READ_BYTES } from './limits.js';
-import { LocalClient } from './localClient.js';
-import type { Session } from './session.js';
+import { MAX_PENDING_READ_BYTES } from './sessions/limits.js';
+import { LocalClient } from './sessions/localClient.js';
+import type { Session } from './sessions/session.js';
 import { COUNTER, increment, recordTierRead, type ThreadCounters } from './sharedState.js';
 
 /** More than libuv has threads, to keep its pool busy. */

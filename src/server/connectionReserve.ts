@@ -9,7 +9,7 @@
  *   and if it closes by itself, it still counts until its timeout.
  */
 import type { Clock } from '../base/clock.js';
-import { type Limits, maxClientSockets, RESERVED_SHARE } from '../pipeline/limits.js';
+import { type Limits, maxClientSockets, RESERVED_SHARE } from '../pipeline/sessions/limits.js';
 import type { SharedState } from '../pipeline/sharedState.js';
 import type { RequestHead } from './http/exchange.js';
 

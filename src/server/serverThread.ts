@@ -11,11 +11,11 @@ import { ignore } from '../base/ignore.js';
 import { seededRandom } from '../base/random.js';
 import type { Runtime } from '../base/runtime.js';
 import { sleep, type Timer, type Timers } from '../base/timers.js';
-import { MessageBarrier } from '../cluster/coordinator/messageBarrier.js';
-import { ReplicaChecks } from '../cluster/coordinator/replicaChecks.js';
 import { RequestSampler } from '../cluster/rebalance/requestSampler.js';
 import type { DirectOptions } from '../cluster/replication/directStream.js';
 import type { ReplicationProgress } from '../cluster/replication/replicationProgress.js';
+import { MessageBarrier } from '../cluster/requests/delivery/messageBarrier.js';
+import { ReplicaChecks } from '../cluster/requests/delivery/replicaChecks.js';
 import type { SharedClusterState } from '../cluster/sharedClusterState.js';
 import type { ConnectStrong } from '../cluster/strong/keyspace.js';
 import { controlService } from '../cluster/transport/controlLink.js';
@@ -30,11 +30,11 @@ import { DataKeys } from '../persistence/disk/encryption.js';
 import { RecordReader } from '../persistence/tier/recordReader.js';
 import { Appender } from '../persistence/wal/appender.js';
 import type { LogLink, TierLink } from '../pipeline/executor.js';
-import { type Limits, updateLimits } from '../pipeline/limits.js';
+import type { MonitorQuery, MonitorReport } from '../pipeline/monitoring/requestMonitor.js';
 import type { Pipeline } from '../pipeline/pipeline.js';
-import type { MonitorQuery, MonitorReport } from '../pipeline/requestMonitor.js';
 import { RequestRecorder } from '../pipeline/requestStats/recorder.js';
-import type { Session } from '../pipeline/session.js';
+import { type Limits, updateLimits } from '../pipeline/sessions/limits.js';
+import type { Session } from '../pipeline/sessions/session.js';
 import {
   COUNTER,
   type CounterName,

@@ -1,26 +1,26 @@
 /** Assembles a thread's request pipeline from the stages that the node's configuration needs. */
 
-import { Coordinator, type CoordinatorDeps } from '../cluster/coordinator/coordinator.js';
-import { DurableAcks } from '../cluster/coordinator/durableAcks.js';
-import { rejectIncompleteScans } from '../cluster/coordinator/scanCheck.js';
-import { tokenService } from '../cluster/coordinator/tokenService.js';
-import { TopologyService } from '../cluster/coordinator/topologyService.js';
-import { WriteAcks } from '../cluster/coordinator/writeAcks.js';
 import { ReplicaService, type ReplicaServiceDeps } from '../cluster/durable/replicaService.js';
 import { resyncService } from '../cluster/remote/resyncRequest.js';
 import { type WithholdDeps, withholdService } from '../cluster/remote/withholdRequest.js';
 import { AckCollector } from '../cluster/replication/ackCollector.js';
 import { DirectStream, type DirectStreamDeps } from '../cluster/replication/directStream.js';
 import type { ReplicationProgress } from '../cluster/replication/replicationProgress.js';
+import { Coordinator, type CoordinatorDeps } from '../cluster/requests/coordinator.js';
+import { DurableAcks } from '../cluster/requests/quorum/durableAcks.js';
+import { WriteAcks } from '../cluster/requests/quorum/writeAcks.js';
+import { rejectIncompleteScans } from '../cluster/requests/scanCheck.js';
+import { tokenService } from '../cluster/requests/tokenService.js';
+import { TopologyService } from '../cluster/requests/topologyService.js';
 import type { ConnectStrong } from '../cluster/strong/keyspace.js';
 import { StrongStage, type StrongStageDeps } from '../cluster/strong/stage.js';
 import type { Appender } from '../persistence/wal/appender.js';
-import { Durability, type DurabilityDeps } from '../pipeline/durability.js';
-import { FeedWaker } from '../pipeline/feedWaker.js';
-import { HandOver } from '../pipeline/handOver.js';
-import { LogSink } from '../pipeline/logSink.js';
 import { Pipeline, type PipelineDeps } from '../pipeline/pipeline.js';
-import { type Service, Services } from '../pipeline/services.js';
+import { Durability, type DurabilityDeps } from '../pipeline/stages/durability.js';
+import { FeedWaker } from '../pipeline/stages/feedWaker.js';
+import { HandOver } from '../pipeline/stages/handOver.js';
+import { LogSink } from '../pipeline/stages/logSink.js';
+import { type Service, Services } from '../pipeline/stages/services.js';
 import type { ConsistencyLevel } from '../protocol/consistencyLevel.js';
 import { PeerWaiters } from '../services/blocking/peerWaiters.js';
 import type { WaitQueues } from '../services/blocking/waitQueues.js';

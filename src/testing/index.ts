@@ -20,8 +20,8 @@ import {
   connect,
   InvalidArgumentError,
 } from '../client/index.js';
-import { nodeRuntime } from '../client/nodeRuntime.js';
-import { nodeSockets } from '../client/nodeSocket.js';
+import { nodeRuntime } from '../client/platform/nodeRuntime.js';
+import { nodeSockets } from '../client/platform/nodeSocket.js';
 import { checkOptions, optionNames } from '../protocol/arguments.js';
 import { Relay } from './relay.js';
 import { deleteStrongKeys } from './strongKeys.js';

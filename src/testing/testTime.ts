@@ -2,7 +2,7 @@
 import { ignore } from '../base/ignore.js';
 import type { Timer } from '../base/timers.js';
 import type { StrongClient } from '../client/index.js';
-import { nodeRuntime } from '../client/nodeRuntime.js';
+import { nodeRuntime } from '../client/platform/nodeRuntime.js';
 import { ageStrongKeys } from './strongKeys.js';
 
 const { clock, timers } = nodeRuntime;

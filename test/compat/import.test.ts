@@ -9,7 +9,7 @@ import { DIFFERENT } from '../../src/cli/import/keyCopier.js';
 import { RespConnection, SourceError } from '../../src/cli/import/respConnection.js';
 import { SourceScan } from '../../src/cli/import/sourceScan.js';
 import { RawClient } from '../../src/cli/rawClient.js';
-import type { ReadResult } from '../../src/client/singleCall.js';
+import type { ReadResult } from '../../src/client/calls/singleCall.js';
 import { RESTORE_COLLECTION } from '../../src/protocol/collections.js';
 import { errorOfStatus } from '../../src/protocol/errors.js';
 import type { Request } from '../../src/protocol/request.js';

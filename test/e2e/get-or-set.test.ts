@@ -6,7 +6,7 @@ import { systemRandom } from '../../src/base/random.js';
 import { systemTimers } from '../../src/base/timers.js';
 import { createClient } from '../../src/client/client.js';
 import { type Client, connect, type GetOrSetOptions } from '../../src/client/index.js';
-import { nodeSockets } from '../../src/client/nodeSocket.js';
+import { nodeSockets } from '../../src/client/platform/nodeSocket.js';
 import { STATUS } from '../../src/protocol/status.js';
 import { FLAG_TTL, LEVEL_ONE, LEVEL_QUORUM, OP_LEASE } from '../../src/protocol/wire.js';
 import { waitFor } from '../support/waitFor.js';

@@ -11,7 +11,7 @@ import { ignore } from '../../src/base/ignore.js';
 import { systemRandom } from '../../src/base/random.js';
 import { systemTimers, type Timers } from '../../src/base/timers.js';
 import { connect as connectClient } from '../../src/client/index.js';
-import { nodeSockets } from '../../src/client/nodeSocket.js';
+import { nodeSockets } from '../../src/client/platform/nodeSocket.js';
 import { NO_CREDENTIALS } from '../../src/cluster/transport/peerCredentials.js';
 import { PeerLink } from '../../src/cluster/transport/peerLink.js';
 import { ALPN_PROTOCOLS, SOCKET_PATH, SUBPROTOCOL } from '../../src/protocol/wire.js';

@@ -1,7 +1,7 @@
 /** The Redis clients of a healthy node, while another node fails. */
 import { setImmediate } from 'node:timers/promises';
 import { afterEach, describe, expect, it } from 'vitest';
-import { indirectRequest } from '../../src/cluster/coordinator/peerRequests.js';
+import { indirectRequest } from '../../src/cluster/requests/forwarding/peerRequests.js';
 import { requestFrame } from '../../src/protocol/request.js';
 import { firstResponse, ResponseReader } from '../../src/protocol/responseReader.js';
 import { STATUS } from '../../src/protocol/status.js';

@@ -5,27 +5,27 @@
 
 import { storedKey } from '../../src/base/databases.js';
 import type { Timer } from '../../src/base/timers.js';
-import {
-  MessageBarrier,
-  type MessageBarrierDeps,
-} from '../../src/cluster/coordinator/messageBarrier.js';
-import { ReplicaChecks } from '../../src/cluster/coordinator/replicaChecks.js';
-import type { HandoverServices } from '../../src/cluster/rebalance/masterHandover.js';
+import type { HandoverServices } from '../../src/cluster/masters/masterHandover.js';
 import { Rebalancer, type RebalancerDeps } from '../../src/cluster/rebalance/rebalancer.js';
 import type { ClearBaseline } from '../../src/cluster/repair/clusterClear.js';
 import { decodeRepairRequest } from '../../src/cluster/repair/repairMessage.js';
 import type { PeerLag } from '../../src/cluster/replication/peerLag.js';
 import { ReplicationProgress } from '../../src/cluster/replication/replicationProgress.js';
 import { Replicator } from '../../src/cluster/replicator.js';
+import {
+  MessageBarrier,
+  type MessageBarrierDeps,
+} from '../../src/cluster/requests/delivery/messageBarrier.js';
+import { ReplicaChecks } from '../../src/cluster/requests/delivery/replicaChecks.js';
 import { Forwarder } from '../../src/cluster/transport/forwarder.js';
 import { NO_CREDENTIALS } from '../../src/cluster/transport/peerCredentials.js';
 import type { Rpc } from '../../src/cluster/transport/rpc.js';
 import { PositionTable } from '../../src/persistence/wal/positionTable.js';
 import type { Pipeline } from '../../src/pipeline/pipeline.js';
-import { Session } from '../../src/pipeline/session.js';
+import { Session } from '../../src/pipeline/sessions/session.js';
+import { TokenState } from '../../src/pipeline/sessions/tokenState.js';
 import { SharedState } from '../../src/pipeline/sharedState.js';
 import { dotSource } from '../../src/pipeline/siblings/register.js';
-import { TokenState } from '../../src/pipeline/tokenState.js';
 import type { ConsistencyLevel } from '../../src/protocol/consistencyLevel.js';
 import { joinPacked } from '../../src/protocol/packed.js';
 import { nextPartCursor, readPartRequest } from '../../src/protocol/parts.js';

@@ -32,14 +32,14 @@ export function pathOf(patch: Patch): string {
 
 export const PLANTED: Readonly<Record<string, Bug>> = {
   'recent-writes-ignored': {
-    file: 'src/cluster/coordinator/recentWrites.js',
+    file: 'src/cluster/requests/delivery/recentWrites.js',
     find: 'keys?.some(isWritten) ?? true',
     replace: 'false',
     description: 'a read uses a copy that lacks a write which the failed master has acknowledged',
     scenario: 'crash',
   },
   'missed-writes-ignored': {
-    file: 'src/cluster/coordinator/failoverRouting.js',
+    file: 'src/cluster/requests/routing/failoverRouting.js',
     find: 'health.onMissedWrite(master, executor.id)',
     replace: 'void 0',
     description: 'a master that returns gets requests before the writes that it has missed',
@@ -67,7 +67,7 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
     scenario: 'full',
   },
   'deposed-writes-ignored': {
-    file: 'src/cluster/rebalance/masterHandover.js',
+    file: 'src/cluster/masters/masterHandover.js',
     find: 'catchUpGate.onMissedWritesOf(id)',
     replace: 'void 0',
     description: 'a successor starts without the writes that a broken link has kept from it',
@@ -81,7 +81,7 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
     scenario: 'links',
   },
   'lease-too-long': {
-    file: 'src/cluster/rebalance/masterLease.js',
+    file: 'src/cluster/masters/masterLease.js',
     find: 'Math.floor(startMs) + LEASE_MS',
     replace: 'Math.floor(startMs) + 2 * LEASE_MS',
     description: 'a master uses its lease for twice as long as the grantors wait',
@@ -320,7 +320,7 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
   },
   'acknowledged-early': {
     scenario: 'replication',
-    file: 'src/cluster/coordinator/writeAcks.js',
+    file: 'src/cluster/requests/quorum/writeAcks.js',
     find: 'unmet.push(expectation.write.id);',
     replace: ';',
     description: 'a quorum write is acknowledged before the replicas have it',
@@ -334,7 +334,7 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
   },
   'first-response-wins': {
     scenario: 'replication',
-    file: 'src/cluster/coordinator/quorumRead.js',
+    file: 'src/cluster/requests/quorum/quorumRead.js',
     find: 'return resolveVersions(this.#trusted()).newest;',
     replace: 'return this.#replicas[0];',
     description: 'a quorum read returns the first response instead of the newest',
@@ -439,25 +439,25 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
   },
   'nearest-owner-by-default': {
     scenario: 'replaced',
-    file: 'src/pipeline/limits.js',
+    file: 'src/pipeline/sessions/limits.js',
     find: 'routing !== "nearest"',
     replace: 'false',
     description: 'a read through another node misses an acknowledged write',
   },
   'quorum-write-on-any-owner': {
     scenario: 'replaced',
-    file: 'src/cluster/coordinator/coordinator.js',
+    file: 'src/cluster/requests/coordinator.js',
     find: 'choosesOwners && (!isRead(opcode) ||',
     replace: 'choosesOwners && (!isRead(opcode) && isLevelOne(level) ||',
     description: 'two owners give one version to two values',
   },
   'clear-overtaken': {
     scenario: 'replaced',
-    file: 'src/cluster/coordinator/coordinatedClear.js',
+    file: 'src/cluster/requests/coordinatedClear.js',
     find: 'clear.aheadMs + leadMs',
     replace: 'clear.aheadMs',
     also: {
-      file: 'src/cluster/coordinator/coordinatedClear.js',
+      file: 'src/cluster/requests/coordinatedClear.js',
       find: 'if (!isOvertaken)',
       replace: 'if (true)',
     },
@@ -473,21 +473,21 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
   'unanswered-write-repeated': {
     scenario: 'replaced',
     from: 6,
-    file: 'src/cluster/coordinator/relay.js',
+    file: 'src/cluster/requests/forwarding/relay.js',
     find: '!isUnsent && !calls.isRepeatable(request.bytes)',
     replace: 'false',
     description: 'a write is sent again after another client has replaced it',
   },
   'restarted-node-serves': {
     scenario: 'replaced',
-    file: 'src/cluster/coordinator/routing.js',
+    file: 'src/cluster/requests/routing/routing.js',
     find: 'isForMaster && !isCutOff(view)',
     replace: 'false',
     description: 'a node that has just started serves its old copies',
   },
   'thawed-master-serves': {
     scenario: 'replaced',
-    file: 'src/cluster/coordinator/routing.js',
+    file: 'src/cluster/requests/routing/routing.js',
     find: 'mayActAsMaster(view, progress, key) ? LOCAL',
     replace: 'isRead(opcode) || mayActAsMaster(view, progress, key) ? LOCAL',
     description: 'a master that was frozen serves reads without a lease',
@@ -515,14 +515,14 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
   },
   'token-ignored': {
     scenario: 'replication',
-    file: 'src/cluster/coordinator/coordinator.js',
+    file: 'src/cluster/requests/coordinator.js',
     find: 'this.readYourWrites.hold(session, tokenState, resolved)',
     replace: 'false',
     description: 'reads do not wait for the read-your-writes token',
   },
   'generation-ignored': {
     scenario: 'replication',
-    file: 'src/cluster/coordinator/writeAcks.js',
+    file: 'src/cluster/requests/quorum/writeAcks.js',
     find: 'progress.generation(row) === generations.get(id)',
     replace: 'true',
     description: 'writes dropped from the stream count as acknowledged',
@@ -543,7 +543,7 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
   },
   'rejected-write-applied': {
     scenario: 'replication',
-    file: 'src/cluster/coordinator/dispatcher.js',
+    file: 'src/cluster/requests/dispatcher.js',
     find: 'if (!isRead && !this.#conditions.isWritable(owners, level))',
     replace:
       'if (!isRead && !this.#conditions.isWritable(owners, level))' +
@@ -561,14 +561,14 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
   },
   'watermark-confirmed-early': {
     scenario: 'replication',
-    file: 'src/cluster/coordinator/readYourWrites.js',
+    file: 'src/cluster/requests/delivery/readYourWrites.js',
     find: 'row === undefined ? -1 : progress.ackedRound(row)',
     replace: 'watermark?.round ?? 0',
     description: 'a watermark check succeeds for writes that were never sent',
   },
   'merge-by-arrival': {
     scenario: 'replication',
-    file: 'src/cluster/coordinator/coordinator.js',
+    file: 'src/cluster/requests/coordinator.js',
     find: 'if (this.#isBeforeJoin() && !session.isPeer)',
     replace:
       'const bytes = new DataView(frame.buffer, frame.byteOffset, frame.length);' +
@@ -593,21 +593,21 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
   },
   'lower-epoch-accepted': {
     scenario: 'failover',
-    file: 'src/cluster/coordinator/fenceCheck.js',
+    file: 'src/cluster/requests/fenceCheck.js',
     find: 'fence.epoch >= epoch && view.isInSync(fence.from)',
     replace: 'true',
     description: 'replicated writes from a lower epoch are accepted',
   },
   'stale-write-counted': {
     scenario: 'stale',
-    file: 'src/cluster/coordinator/fenceCheck.js',
+    file: 'src/cluster/requests/fenceCheck.js',
     find: 'if (epoch < topology.epoch) {',
     replace: 'if (false) {',
     description: 'an owner with a stale topology is not told that it is stale',
   },
   'stale-reads': {
     scenario: 'stale',
-    file: 'src/cluster/coordinator/coordinator.js',
+    file: 'src/cluster/requests/coordinator.js',
     find: 'if (isOutdated)',
     replace: 'if (false)',
     description: 'a replica serves reads sent under an older topology',
@@ -644,42 +644,42 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
   },
   'chain-acknowledged-early': {
     scenario: 'failover',
-    file: 'src/cluster/coordinator/routing.js',
+    file: 'src/cluster/requests/routing/routing.js',
     find: 'routed.includes(id)',
     replace: 'id === view.self',
     description: 'the head of a chain acknowledges a write before the tail has it',
   },
   'relayed-write-resent': {
     scenario: 'relay',
-    file: 'src/cluster/coordinator/relay.js',
+    file: 'src/cluster/requests/forwarding/relay.js',
     find: 'this.#reject(request, STATUS.OUTCOME_UNKNOWN)',
     replace: 'this.#fail(request)',
     description: 'a relayed write without a response is sent again',
   },
   'relayed-without-locks': {
     scenario: 'relay',
-    file: 'src/cluster/coordinator/relay.js',
+    file: 'src/cluster/requests/forwarding/relay.js',
     find: 'return dispatcher.mustWait(session, keyHash, isRead(opcode));',
     replace: 'return false;',
     description: 'a request is relayed ahead of an earlier one that waits in the dispatcher',
   },
   'overtaken-request-retried': {
     scenario: 'relay',
-    file: 'src/cluster/coordinator/relay.js',
+    file: 'src/cluster/requests/forwarding/relay.js',
     find: 'finished.mayInclude(request)',
     replace: 'false',
     description: 'a relayed request is retried after a later write of its key has run',
   },
   'master-without-handover': {
     scenario: 'handover',
-    file: 'src/cluster/rebalance/masterHandover.js',
+    file: 'src/cluster/masters/masterHandover.js',
     find: '&& this.hasDeliveredTo(id))',
     replace: ')',
     description: "a key's master changes before the writes of the previous one have arrived",
   },
   'dead-master-resumes': {
     scenario: 'handover',
-    file: 'src/cluster/rebalance/roleState.js',
+    file: 'src/cluster/masters/roleState.js',
     find: '...view.inSyncPeerIds,\n\t\t...stopping',
     replace: '...stopping',
     description: 'a restored node resumes as master without the last writes of its successor',

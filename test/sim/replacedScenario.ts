@@ -5,7 +5,7 @@
 import { ignore } from '../../src/base/ignore.js';
 import { type Random, seededRandom } from '../../src/base/random.js';
 import { KIB, MIB } from '../../src/base/sizes.js';
-import { limitsOf, routesToMaster } from '../../src/pipeline/limits.js';
+import { limitsOf, routesToMaster } from '../../src/pipeline/sessions/limits.js';
 import { type Request, requestFrame } from '../../src/protocol/request.js';
 import type { StatusName } from '../../src/protocol/status.js';
 import { FLAG_VERSION, OP_CLEAR, OP_WATCH_TOPOLOGY } from '../../src/protocol/wire.js';

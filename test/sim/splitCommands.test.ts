@@ -3,7 +3,7 @@ import { setImmediate } from 'node:timers/promises';
 import { afterEach, expect, it, vi } from 'vitest';
 import { seededRandom } from '../../src/base/random.js';
 import { slotOfName } from '../../src/base/slot.js';
-import { SessionRelay } from '../../src/cluster/coordinator/relay.js';
+import { SessionRelay } from '../../src/cluster/requests/forwarding/relay.js';
 import { encodeCall } from '../../src/protocol/resp/call.js';
 import { responseMessage } from '../../src/protocol/response.js';
 import { firstResponse } from '../../src/protocol/responseReader.js';

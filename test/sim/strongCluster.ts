@@ -11,7 +11,7 @@ import { dropIdentityWithoutRaftFile } from '../../src/cluster/strong/openRaftSt
 import type { RaftGroups, RaftGroupsDeps } from '../../src/cluster/strong/raftGroups.js';
 import { volatileStorage } from '../../src/cluster/strong/storage.js';
 import { decodeRaftRequest } from '../../src/cluster/strong/transport.js';
-import type { ResponseCallback } from '../../src/pipeline/localClient.js';
+import type { ResponseCallback } from '../../src/pipeline/sessions/localClient.js';
 import { type Request, requestFrame } from '../../src/protocol/request.js';
 import { ResponseReader } from '../../src/protocol/responseReader.js';
 import { ID_AT, NAMESPACE_STRONG, REQUEST_HEADER_BYTES } from '../../src/protocol/wire.js';

@@ -1,7 +1,7 @@
 /** A `Connection` on a scripted socket, with its timeouts driven by fake timers. */
 
 import { PeerAuthenticator } from '../../src/cluster/transport/peerCredentials.js';
-import type { Limits } from '../../src/pipeline/limits.js';
+import type { Limits } from '../../src/pipeline/sessions/limits.js';
 import { Connection } from '../../src/server/websocket/connection.js';
 import { Handshake } from '../../src/server/websocket/handshake.js';
 import type { Socket } from '../../src/server/websocket/socket.js';

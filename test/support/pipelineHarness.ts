@@ -5,7 +5,7 @@ import { LAZY_CALL_RUNNER } from '../../src/node/commandRunner.js';
 import type { LogLink, TierLink } from '../../src/pipeline/executor.js';
 import type { Pipeline } from '../../src/pipeline/pipeline.js';
 import { RequestRecorder } from '../../src/pipeline/requestStats/recorder.js';
-import { Session } from '../../src/pipeline/session.js';
+import { Session } from '../../src/pipeline/sessions/session.js';
 import { SharedState, type ThreadCounters } from '../../src/pipeline/sharedState.js';
 import { dotSource } from '../../src/pipeline/siblings/register.js';
 import { RequestReader } from '../../src/protocol/requestReader.js';

@@ -26,7 +26,7 @@ const marker = 'TO' + 'DO';
 
 const bad: readonly (readonly [string, Rule, string, string])[] = [
   ['a folder in the same layer', layering, 'src/server/http/a.ts', "import '../websocket/b.js';"],
-  ['a higher subfolder', layering, 'src/cluster/repair/a.ts', "import '../coordinator/b.js';"],
+  ['a higher subfolder', layering, 'src/cluster/repair/a.ts', "import '../requests/b.js';"],
   ['a higher folder of the core', layering, 'assembly/memory/a.ts', "import '../table/b';"],
   ['server code in the client', layering, 'src/client/a.ts', "import '../store/b.js';"],
   ['a folder in a higher layer', layering, 'src/base/a.ts', "export { b } from '../server/b.js';"],

@@ -6,7 +6,7 @@
  */
 import type { Runtime } from '../../base/runtime.js';
 import { sleep } from '../../base/timers.js';
-import { sampledKey } from '../../pipeline/sampledKey.js';
+import { sampledKey } from '../../pipeline/monitoring/sampledKey.js';
 import { type SendRequest, visitEntries } from '../../pipeline/scan.js';
 import { FLAG_PEEK, FLAG_WITH_META } from '../../protocol/wire.js';
 import { scanLocally } from './localScan.js';

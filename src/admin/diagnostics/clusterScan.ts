@@ -7,7 +7,7 @@
  */
 
 import { ignore } from '../../base/ignore.js';
-import { jsonKeyOf } from '../../pipeline/sampledKey.js';
+import { jsonKeyOf } from '../../pipeline/monitoring/sampledKey.js';
 import { badRequest } from '../../protocol/badRequest.js';
 import { StatusError } from '../../protocol/errors.js';
 import type { DescribedKey, KeyPage, PrefixPage } from '../../protocol/http/diagnostics.js';

@@ -5,7 +5,7 @@ import {
   MAX_VIEWERS,
   type MonitorQuery,
   type MonitorReport,
-} from '../../pipeline/requestMonitor.js';
+} from '../../pipeline/monitoring/requestMonitor.js';
 import { StatusError } from '../../protocol/errors.js';
 import type { ByNode, Diagnostics } from '../../protocol/http/diagnostics.js';
 import { STATUS } from '../../protocol/status.js';

@@ -1,9 +1,9 @@
 /** The requests behind the diagnostic routes, and the reports of threads and nodes. */
 
-import type { HotKey } from '../../pipeline/hotKeys.js';
-import type { MonitorQuery } from '../../pipeline/requestMonitor.js';
-import type { KillFilter, Unblocking } from '../../pipeline/session.js';
-import type { SlowRequest } from '../../pipeline/slowLog.js';
+import type { HotKey } from '../../pipeline/monitoring/hotKeys.js';
+import type { MonitorQuery } from '../../pipeline/monitoring/requestMonitor.js';
+import type { SlowRequest } from '../../pipeline/monitoring/slowLog.js';
+import type { KillFilter, Unblocking } from '../../pipeline/sessions/session.js';
 import type { Diagnostics } from '../../protocol/http/diagnostics.js';
 import type { KeyPrefix } from '../../security/roles.js';
 

@@ -1,7 +1,7 @@
 /** One node's part of each diagnostic, small enough for an RPC response. */
 import { sumOf } from '../../base/sum.js';
-import { type HotKey, hotKeyId } from '../../pipeline/hotKeys.js';
-import { SLOW_LOG_ENTRIES, type SlowRequest } from '../../pipeline/slowLog.js';
+import { type HotKey, hotKeyId } from '../../pipeline/monitoring/hotKeys.js';
+import { SLOW_LOG_ENTRIES, type SlowRequest } from '../../pipeline/monitoring/slowLog.js';
 import type { Diagnostics } from '../../protocol/http/diagnostics.js';
 import type { HitRatioEstimator } from '../../store/curve/estimator.js';
 import { type BigKeySample, BigKeys, type BigKeysDeps } from './bigKeys.js';

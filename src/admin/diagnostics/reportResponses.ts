@@ -1,6 +1,6 @@
 /** Turns a node's report into its part of a response, without the keys the caller may not read. */
 
-import { jsonKeyOfSample } from '../../pipeline/sampledKey.js';
+import { jsonKeyOfSample } from '../../pipeline/monitoring/sampledKey.js';
 import { viewOf } from '../../protocol/bytes.js';
 import type { Diagnostics } from '../../protocol/http/diagnostics.js';
 import type { KeyScope } from '../../security/roles.js';

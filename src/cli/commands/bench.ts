@@ -8,7 +8,7 @@ import { InputError, messageOf } from '../../base/errors.js';
 import { systemRandom } from '../../base/random.js';
 import { MIB, parseSize } from '../../base/sizes.js';
 import { VERSION } from '../../base/version.js';
-import { parseAddress } from '../../client/address.js';
+import { parseAddress } from '../../client/connection/address.js';
 import type { Load } from '../bench/generator.js';
 import { describeData, runLoad, storeKeys } from '../bench/load.js';
 import { Progress } from '../bench/progress.js';

@@ -11,8 +11,8 @@ import type { ResponseReader } from '../../protocol/responseReader.js';
 import { readTtl } from '../../protocol/results.js';
 import { checkTags } from '../../protocol/taggedEntry.js';
 import { TYPE_TAGGED } from '../../protocol/wire.js';
+import type { ReadResult } from '../calls/singleCall.js';
 import type { CallOptions } from '../options.js';
-import type { ReadResult } from '../singleCall.js';
 import { adopted, type GetOptions, mayBeTagged, type Tags } from './tags.js';
 
 const OPTIONS = new Set([...CALL_OPTIONS, 'tags']);

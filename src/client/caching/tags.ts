@@ -48,11 +48,11 @@ import {
 } from '../../protocol/taggedEntry.js';
 import { readText } from '../../protocol/text.js';
 import { FLAG_NO_VALUE, FLAG_WITH_AGE, TYPE_TAGGED } from '../../protocol/wire.js';
+import type { ReadResult } from '../calls/singleCall.js';
 import { CachedResponse } from '../nearCache/entry.js';
 import type { NearCache } from '../nearCache/nearCache.js';
 import { type CallOptions, changeOptions, timeoutOf } from '../options.js';
 import type { ClientContext } from '../runtime.js';
-import type { ReadResult } from '../singleCall.js';
 
 /** Options of `get` and `getWithMeta`. */
 export interface GetOptions extends CallOptions {

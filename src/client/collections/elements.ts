@@ -16,8 +16,13 @@ import type { Codec } from '../../protocol/codec.js';
 import { InvalidArgumentError, withUnknownOutcome } from '../../protocol/errors.js';
 import { encodeValue, encodingOf } from '../../protocol/value.js';
 import { ENCODING_RAW } from '../../protocol/wire.js';
-import type { CommandArgument } from '../redisCall.js';
-import { type ReplyFormat, readField, readTextOrBytes, readValidText } from '../redisReply.js';
+import type { CommandArgument } from '../calls/redisCall.js';
+import {
+  type ReplyFormat,
+  readField,
+  readTextOrBytes,
+  readValidText,
+} from '../calls/redisReply.js';
 
 /** The name of a field. A number is stored in decimal, and is read as a string. */
 export type ElementValue = string | number;

@@ -2,8 +2,8 @@ import type { Key } from '../../protocol/apiTypes.js';
 import { toArray } from '../../protocol/arguments.js';
 import { isBytes } from '../../protocol/bytes.js';
 import { InvalidArgumentError } from '../../protocol/errors.js';
-import type { CommandArgument } from '../redisCall.js';
-import { throwBinaryField } from '../redisReply.js';
+import type { CommandArgument } from '../calls/redisCall.js';
+import { throwBinaryField } from '../calls/redisReply.js';
 import {
   type AsRead,
   type ElementOf,

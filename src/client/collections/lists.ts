@@ -1,6 +1,6 @@
 import { ignore } from '../../base/ignore.js';
 import type { Key } from '../../protocol/apiTypes.js';
-import type { CommandArgument } from '../redisCall.js';
+import type { CommandArgument } from '../calls/redisCall.js';
 import type { AsRead, ElementOf, Elements } from './elements.js';
 import {
   type CollectionOptions,

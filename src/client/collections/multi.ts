@@ -6,8 +6,8 @@ import type { Key, Ttl } from '../../protocol/apiTypes.js';
 import { CrossSlotError, InvalidArgumentError } from '../../protocol/errors.js';
 import { STATUS } from '../../protocol/status.js';
 import { textBytes } from '../../protocol/text.js';
-import type { Words } from '../redisCall.js';
-import type { ReplyReader } from '../redisReply.js';
+import type { Words } from '../calls/redisCall.js';
+import type { ReplyReader } from '../calls/redisReply.js';
 import { Hashes } from './hashes.js';
 import { Lists } from './lists.js';
 import {

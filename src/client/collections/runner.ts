@@ -8,9 +8,9 @@
 import type { Expiry, Key } from '../../protocol/apiTypes.js';
 import { checkOptions, optionNames } from '../../protocol/arguments.js';
 import { checkKey, setRequest } from '../../protocol/requestBuilders.js';
+import type { CommandArgument, Words } from '../calls/redisCall.js';
+import type { ReplyReader } from '../calls/redisReply.js';
 import type { CallOptions } from '../options.js';
-import type { CommandArgument, Words } from '../redisCall.js';
-import type { ReplyReader } from '../redisReply.js';
 import type { ElementCodec } from './elements.js';
 
 export type CollectionOptions = Pick<CallOptions, 'timeoutMs' | 'level' | 'signal'>;

@@ -1,5 +1,5 @@
 import type { Key } from '../../protocol/apiTypes.js';
-import type { CommandArgument } from '../redisCall.js';
+import type { CommandArgument } from '../calls/redisCall.js';
 import { type AsRead, type ElementOf, type Elements, type Entries, pairsOf } from './elements.js';
 import {
   CHANGE,

@@ -4,11 +4,11 @@ import { DisconnectedError } from '../../protocol/errors.js';
 import type { HelloResponse } from '../../protocol/hello.js';
 import { mapKeyOf } from '../../protocol/mapKey.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
-import type { Call } from '../call.js';
-import { Dispatcher } from '../dispatcher.js';
-import type { Liveness } from '../liveness.js';
-import type { ExpectedIdentity } from '../nodeIdentity.js';
-import { SESSION_ID, type SessionTracker } from '../readYourWrites.js';
+import type { Call } from '../calls/call.js';
+import { Dispatcher } from '../calls/dispatcher.js';
+import { SESSION_ID, type SessionTracker } from '../calls/readYourWrites.js';
+import type { Liveness } from '../connection/liveness.js';
+import type { ExpectedIdentity } from '../connection/nodeIdentity.js';
 import type { ClientContext } from '../runtime.js';
 
 /** Receives the events of peers; implemented by the router. */

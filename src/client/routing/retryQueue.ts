@@ -1,8 +1,8 @@
 /** Holds calls that cannot be sent at the moment, and retries them in their original order. */
 import type { Key } from '../../protocol/apiTypes.js';
 import { type OrlopError, QueueFullError, TimeoutError } from '../../protocol/errors.js';
-import type { Call } from '../call.js';
-import type { QueueLimits } from '../callQueue.js';
+import type { Call } from '../calls/call.js';
+import type { QueueLimits } from '../calls/callQueue.js';
 import type { WaitingWrite, WriteOrder } from './writeOrder.js';
 
 /** A call, or part of a batch, that waits for a node to become available. */

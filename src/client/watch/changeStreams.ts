@@ -2,7 +2,7 @@
 
 import { ignore } from '../../base/ignore.js';
 import type { Key } from '../../protocol/apiTypes.js';
-import type { ExpectedIdentity } from '../nodeIdentity.js';
+import type { ExpectedIdentity } from '../connection/nodeIdentity.js';
 import type { Peer } from '../routing/peer.js';
 import type { Router } from '../routing/router.js';
 import { NodeChangeStream } from './nodeChangeStream.js';

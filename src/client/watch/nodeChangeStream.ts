@@ -30,13 +30,13 @@ import {
   OP_UNWATCH,
   OP_WATCH,
 } from '../../protocol/wire.js';
-import { AT_MOST_ONCE } from '../call.js';
-import type { ConnectionObserver } from '../connection.js';
-import { Dispatcher } from '../dispatcher.js';
+import { AT_MOST_ONCE } from '../calls/call.js';
+import { Dispatcher } from '../calls/dispatcher.js';
+import { submitRequest } from '../calls/singleCall.js';
+import type { ConnectionObserver } from '../connection/connection.js';
+import type { ExpectedIdentity } from '../connection/nodeIdentity.js';
 import type { ClientEvent } from '../events.js';
-import type { ExpectedIdentity } from '../nodeIdentity.js';
 import type { ClientContext } from '../runtime.js';
-import { submitRequest } from '../singleCall.js';
 
 /** The methods must not throw. They are never called during `watch`, nor after its end. */
 export interface ChangeListener {

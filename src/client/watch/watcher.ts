@@ -20,7 +20,7 @@ import {
 } from '../../protocol/errors.js';
 import { checkKey } from '../../protocol/requestBuilders.js';
 import { textBytes, toLatin1 } from '../../protocol/text.js';
-import { isFatal } from '../handshake.js';
+import { isFatal } from '../connection/handshake.js';
 import { checkPositive, type Settings } from '../options.js';
 import type { ChangeStreams } from './changeStreams.js';
 import type { NodeChangeStream } from './nodeChangeStream.js';

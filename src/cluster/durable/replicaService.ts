@@ -13,8 +13,8 @@ import {
   UNKNOWN,
 } from '../../persistence/wal/positionTable.js';
 import type { Pipeline } from '../../pipeline/pipeline.js';
-import type { Service } from '../../pipeline/services.js';
-import type { Session } from '../../pipeline/session.js';
+import type { Session } from '../../pipeline/sessions/session.js';
+import type { Service } from '../../pipeline/stages/services.js';
 import { u32At } from '../../protocol/bytes.js';
 import type { RequestReader } from '../../protocol/requestReader.js';
 import { responseMessage } from '../../protocol/response.js';

@@ -3,8 +3,8 @@
  * only the master may write, so there these merges have to be routed to it.
  */
 
-import { FrameCall } from '../../pipeline/localClient.js';
 import type { Pipeline } from '../../pipeline/pipeline.js';
+import { FrameCall } from '../../pipeline/sessions/localClient.js';
 import { PEER } from '../../security/principal.js';
 import type { ClusterView } from '../../topology/view.js';
 import type { CallLocalFrame } from '../repair/batches.js';

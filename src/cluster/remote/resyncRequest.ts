@@ -5,7 +5,7 @@
  * for each other's. CHECK_RESYNC has the same key, and asks whether the resync is complete.
  */
 import { slotOf } from '../../base/slot.js';
-import type { Service } from '../../pipeline/services.js';
+import type { Service } from '../../pipeline/stages/services.js';
 import { requestFrame } from '../../protocol/request.js';
 import { responseMessage } from '../../protocol/response.js';
 import { STATUS } from '../../protocol/status.js';

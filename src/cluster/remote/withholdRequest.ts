@@ -10,7 +10,7 @@
 import type { Clock } from '../../base/clock.js';
 import { ALL_DATABASES } from '../../base/databases.js';
 import { firstVersionAt, versionTimeMs } from '../../base/versionTime.js';
-import type { Service } from '../../pipeline/services.js';
+import type { Service } from '../../pipeline/stages/services.js';
 import { requestFrame } from '../../protocol/request.js';
 import { responseMessage } from '../../protocol/response.js';
 import { STATUS } from '../../protocol/status.js';

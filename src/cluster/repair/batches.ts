@@ -3,8 +3,8 @@
  * buffer per key would cost many times more than the store's own work.
  */
 import { suspend, type Task } from '../../base/task.js';
-import type { FrameCallback } from '../../pipeline/localClient.js';
 import type { SendRequest } from '../../pipeline/scan.js';
+import type { FrameCallback } from '../../pipeline/sessions/localClient.js';
 import { u16At, u32At, viewOf } from '../../protocol/bytes.js';
 import { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUS } from '../../protocol/status.js';

@@ -1,7 +1,7 @@
 /** The client side of the repair protocol (`repairMessage.ts`), and requests to peers' stores. */
 
 import { interrupt, suspend, type Task } from '../../base/task.js';
-import type { ResponseCallback } from '../../pipeline/localClient.js';
+import type { ResponseCallback } from '../../pipeline/sessions/localClient.js';
 import { ask } from '../../pipeline/walk.js';
 import type { Watermark } from '../../protocol/sessionToken.js';
 import { type Member, NO_DIGEST } from '../../topology/topology.js';

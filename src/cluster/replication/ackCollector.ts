@@ -3,7 +3,7 @@
  * waits for those responses, and a message for each frame would double the cost of a write.
  */
 import type { Timer, Timers } from '../../base/timers.js';
-import type { Session } from '../../pipeline/session.js';
+import type { Session } from '../../pipeline/sessions/session.js';
 import type { Deliver, Stage } from '../../pipeline/stage.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
 import { isUnhurried } from './epochFence.js';

@@ -16,8 +16,8 @@
 import type { Clock } from '../../base/clock.js';
 import { databaseOf, isInMask } from '../../base/databases.js';
 import type { Timers } from '../../base/timers.js';
-import type { WriteSink } from '../../pipeline/handOver.js';
 import type { Confirm } from '../../pipeline/stage.js';
+import type { WriteSink } from '../../pipeline/stages/handOver.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { FIRST_ERROR, STATUS } from '../../protocol/status.js';
 import type { FeedReader } from '../../store/feedReader.js';

@@ -1,6 +1,6 @@
 /**
  * When this node last forwarded a write to each routing slot and to each key, in memory shared by
- * all its threads. `coordinator/localReads.ts` and `coordinator/recentWrites.ts` compare that with
+ * all its threads. `localReads.ts` and `recentWrites.ts` compare that with
  * how far a copy is known to be.
  *
  *   0 the number of intervals that have ended i32 | 4 whether slots are recorded i32

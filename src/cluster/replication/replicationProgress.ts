@@ -595,7 +595,7 @@ export class ReplicationProgress {
     return Atomics.load(this.#words, this.#at(row) + CONNECTED) !== 0;
   }
 
-  /** Counts a write that ran on another owner in place of a peer (`coordinator/peerHealth.ts`). */
+  /** Counts a write that ran on another owner in place of a peer (`peerHealth.ts`). */
   countMissedWrite(row: number, executorBit: number): void {
     Atomics.or(this.#words, this.#at(row) + EXECUTORS, executorBit);
     Atomics.add(this.#words, this.#at(row) + MISSED_WRITES, 1);

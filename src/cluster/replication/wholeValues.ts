@@ -15,7 +15,7 @@ import { higherVersion } from '../../base/databases.js';
 import { ignore } from '../../base/ignore.js';
 import { invariant } from '../../base/invariant.js';
 import { runTask, suspend, type Task } from '../../base/task.js';
-import type { ResponseCallback } from '../../pipeline/localClient.js';
+import type { ResponseCallback } from '../../pipeline/sessions/localClient.js';
 import { firstRequest } from '../../protocol/requestReader.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { FIRST_ERROR, STATUS } from '../../protocol/status.js';

@@ -3,8 +3,8 @@
  * validates them and hands them to the main thread, one batch per tick, under ids of its own.
  */
 import type { Timers } from '../../base/timers.js';
-import { MemoryReservation } from '../../pipeline/memoryBudget.js';
-import type { Session } from '../../pipeline/session.js';
+import { MemoryReservation } from '../../pipeline/sessions/memoryBudget.js';
+import type { Session } from '../../pipeline/sessions/session.js';
 import type { Stage } from '../../pipeline/stage.js';
 import { u32At } from '../../protocol/bytes.js';
 import { PERMISSION } from '../../protocol/commands.js';

@@ -12,7 +12,7 @@
  */
 import * as field from '../../base/fieldCodec.js';
 import { tryDecode } from '../../base/fields.js';
-import type { Service } from '../../pipeline/services.js';
+import type { Service } from '../../pipeline/stages/services.js';
 import { copyBytes } from '../../protocol/bytes.js';
 import { requestFrame } from '../../protocol/request.js';
 import { responseMessage } from '../../protocol/response.js';

@@ -13,7 +13,7 @@ import { IdTable } from '../../base/idTable.js';
 import { ignore } from '../../base/ignore.js';
 import type { Runtime } from '../../base/runtime.js';
 import type { Timer } from '../../base/timers.js';
-import type { ResponseCallback } from '../../pipeline/localClient.js';
+import type { ResponseCallback } from '../../pipeline/sessions/localClient.js';
 import { isPubSub } from '../../protocol/commands.js';
 import { fragmentsOf } from '../../protocol/fragments.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';

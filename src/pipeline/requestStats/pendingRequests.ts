@@ -11,7 +11,7 @@ import { u32At } from '../../protocol/bytes.js';
 import { isWellFramed, valueOffsetOf } from '../../protocol/requestReader.js';
 import { FIELD_BYTES, ID_AT, REQUEST_HEADER_BYTES } from '../../protocol/wire.js';
 import { copyShared } from '../../store/sharedMemoryCopy.js';
-import { SAMPLED_KEY_BYTES } from '../sampledKey.js';
+import { SAMPLED_KEY_BYTES } from '../monitoring/sampledKey.js';
 import { RequestIndex } from './requestIndex.js';
 
 /** Room for the frames of a tick, which ends when the inbox of about 1 MiB is full. */

@@ -22,9 +22,9 @@ import type { Random } from '../../base/random.js';
 import { NO_SPACE_STATUSES, STATUS } from '../../protocol/status.js';
 import { OP_HELLO } from '../../protocol/wire.js';
 import type { MessageSummary } from '../../store/lane.js';
-import { HotKeys } from '../hotKeys.js';
-import { type ConvertToJson, RequestMonitor } from '../requestMonitor.js';
-import { SlowLog } from '../slowLog.js';
+import { HotKeys } from '../monitoring/hotKeys.js';
+import { type ConvertToJson, RequestMonitor } from '../monitoring/requestMonitor.js';
+import { SlowLog } from '../monitoring/slowLog.js';
 import { NativeSeries } from './nativeSeries.js';
 import {
   NO_DATABASE,

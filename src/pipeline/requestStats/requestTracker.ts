@@ -36,7 +36,7 @@ import {
   TYPE_TAGGED,
 } from '../../protocol/wire.js';
 import type { MessageSummary } from '../../store/lane.js';
-import { type SampledKey, sampledKey } from '../sampledKey.js';
+import { type SampledKey, sampledKey } from '../monitoring/sampledKey.js';
 import type { InboxClient, InboxRequests } from './inboxRequests.js';
 import type { NativeSeries } from './nativeSeries.js';
 import { type CopiedFrame, type CopyBuffer, PendingRequests } from './pendingRequests.js';

@@ -19,8 +19,8 @@ import {
 } from '../../protocol/wire.js';
 import { LOCAL_REPLICA, LOCAL_WRITER } from '../../security/principal.js';
 import type { Executor } from '../executor.js';
-import { type LocalClient, UnlimitedClient } from '../localClient.js';
-import type { Session } from '../session.js';
+import { type LocalClient, UnlimitedClient } from '../sessions/localClient.js';
+import type { Session } from '../sessions/session.js';
 import { decodeRegister } from './register.js';
 import type { StoredItem, Update } from './siblingWrites.js';
 

@@ -20,7 +20,7 @@ import {
   withoutCharge,
 } from '../../base/workBudget.js';
 import type { EngineOptions, Publisher } from '../../pipeline/callRunner.js';
-import type { RequestMonitor } from '../../pipeline/requestMonitor.js';
+import type { RequestMonitor } from '../../pipeline/monitoring/requestMonitor.js';
 import { RESTORE_COLLECTION } from '../../protocol/collections.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
 import { type CallReader, NOTHING_STORED, type WatchedKey } from '../../protocol/resp/call.js';

@@ -2,7 +2,7 @@
 
 import type { WorkLimits } from '../../base/workBudget.js';
 import type { CallView } from '../../pipeline/callRunner.js';
-import type { Session } from '../../pipeline/session.js';
+import type { Session } from '../../pipeline/sessions/session.js';
 import type { Stage } from '../../pipeline/stage.js';
 import { u32At } from '../../protocol/bytes.js';
 import type { FrameWriter } from '../../protocol/frameWriter.js';

@@ -20,8 +20,8 @@ import type {
   CallRunnerDeps,
   Publisher,
 } from '../../pipeline/callRunner.js';
-import type { QueuedFrame } from '../../pipeline/frameQueue.js';
-import type { Session } from '../../pipeline/session.js';
+import type { QueuedFrame } from '../../pipeline/sessions/frameQueue.js';
+import type { Session } from '../../pipeline/sessions/session.js';
 import { BUSY_THREAD_MS, COUNTER, increment } from '../../pipeline/sharedState.js';
 import { u32At } from '../../protocol/bytes.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';

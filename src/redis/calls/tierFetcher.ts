@@ -3,7 +3,7 @@ import { nameOf, storedKey } from '../../base/databases.js';
 import { mapKeyOf } from '../../base/mapKey.js';
 import { MIB } from '../../base/sizes.js';
 import type { Executor } from '../../pipeline/executor.js';
-import { UnlimitedClient } from '../../pipeline/localClient.js';
+import { UnlimitedClient } from '../../pipeline/sessions/localClient.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
 import { requestFrame } from '../../protocol/request.js';
 import { writeCommand } from '../../protocol/resp/command.js';

@@ -1,6 +1,6 @@
 /** The subcommands of CLIENT. */
 import { shareRuns } from '../../base/sharedRuns.js';
-import type { KillFilter } from '../../pipeline/session.js';
+import type { KillFilter } from '../../pipeline/sessions/session.js';
 import { OK, type Reply, ReplyError, SYNTAX_ERROR, verbatim } from '../../protocol/resp/reply.js';
 import { MAX_CLIENT_NAME_BYTES } from '../../protocol/wire.js';
 import { userOf } from '../../security/clientPrincipal.js';

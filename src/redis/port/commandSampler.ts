@@ -1,8 +1,8 @@
 /** Parses a connection's commands a second time, if the hot keys or the monitor want them. */
 import { asBuffer } from '../../base/asBuffer.js';
-import type { MonitoredClient } from '../../pipeline/requestMonitor.js';
+import type { MonitoredClient } from '../../pipeline/monitoring/requestMonitor.js';
+import { sampledName } from '../../pipeline/monitoring/sampledKey.js';
 import type { RequestRecorder } from '../../pipeline/requestStats/recorder.js';
-import { sampledName } from '../../pipeline/sampledKey.js';
 import { ArgumentReader } from '../../protocol/resp/command.js';
 import { UNAUTHENTICATED } from '../../security/principal.js';
 import { keyspaceCommandOf } from '../engine/commandTable.js';

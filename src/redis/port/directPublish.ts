@@ -4,7 +4,7 @@
  * left to `dispatch`.
  */
 
-import type { Session } from '../../pipeline/session.js';
+import type { Session } from '../../pipeline/sessions/session.js';
 import { errorOfStatus } from '../../protocol/errors.js';
 import type { FrameWriter } from '../../protocol/frameWriter.js';
 import { error } from '../../protocol/resp/reply.js';

@@ -7,7 +7,7 @@
  * the reply queue, which also takes the local replies up to the next one.
  */
 import { microtasks } from '../../base/coalesce.js';
-import { maxUnreadBytes } from '../../pipeline/limits.js';
+import { maxUnreadBytes } from '../../pipeline/sessions/limits.js';
 import { copyBytes } from '../../protocol/bytes.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
 import { valueOffsetOf } from '../../protocol/requestReader.js';

@@ -3,7 +3,7 @@
  * memory. Parsing, authorization, limits and auditing are therefore those of the Redis port.
  */
 import { Socket } from 'node:net';
-import { maxUnreadBytes } from '../../pipeline/limits.js';
+import { maxUnreadBytes } from '../../pipeline/sessions/limits.js';
 import { StatusError } from '../../protocol/errors.js';
 import { STATUS } from '../../protocol/status.js';
 import { type AccessControl, Refusal } from '../../security/accessControl.js';

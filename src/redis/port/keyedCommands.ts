@@ -1,6 +1,6 @@
 /** Sends commands on keys into the pipeline as a CALL. */
 import { routingSlotOfName } from '../../base/slot.js';
-import type { ResponseCallback } from '../../pipeline/localClient.js';
+import type { ResponseCallback } from '../../pipeline/sessions/localClient.js';
 import { maxNameBytes } from '../../protocol/request.js';
 import { NOT_WATCHING, type WatchedKey } from '../../protocol/resp/call.js';
 import { ReplyError } from '../../protocol/resp/reply.js';

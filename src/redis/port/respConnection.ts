@@ -17,8 +17,12 @@ import { ignore } from '../../base/ignore.js';
 import { invariant } from '../../base/invariant.js';
 import type { Timer } from '../../base/timers.js';
 import { OBJECT_BYTES } from '../../base/workBudget.js';
-import { MAX_HANDSHAKE_UNREAD_BYTES, maxUnreadBytes } from '../../pipeline/limits.js';
-import { describeConnection, type KillFilter, type Unblocking } from '../../pipeline/session.js';
+import { MAX_HANDSHAKE_UNREAD_BYTES, maxUnreadBytes } from '../../pipeline/sessions/limits.js';
+import {
+  describeConnection,
+  type KillFilter,
+  type Unblocking,
+} from '../../pipeline/sessions/session.js';
 import { COUNTER, increment } from '../../pipeline/sharedState.js';
 import type { ClientDescription } from '../../protocol/http/diagnostics.js';
 import type { Request } from '../../protocol/request.js';

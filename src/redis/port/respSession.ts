@@ -5,8 +5,8 @@ import { needsPrefix, PREFIX_BYTES, PREFIX_MARK } from '../../base/databases.js'
 import { invariant } from '../../base/invariant.js';
 import { routingSlotOfName } from '../../base/slot.js';
 import { NO_RUN_ID } from '../../cluster/replication/replicationProgress.js';
-import type { ResponseCallback } from '../../pipeline/localClient.js';
-import { type KillFilter, Session, type Unblocking } from '../../pipeline/session.js';
+import type { ResponseCallback } from '../../pipeline/sessions/localClient.js';
+import { type KillFilter, Session, type Unblocking } from '../../pipeline/sessions/session.js';
 import { isShared } from '../../protocol/bytes.js';
 import { ProtocolError } from '../../protocol/errors.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';

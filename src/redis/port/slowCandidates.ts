@@ -4,7 +4,11 @@
  * is kept only if it is larger than the last, by powers of two, so that few keys are copied.
  */
 import { copyInto } from '../../base/byteRanges.js';
-import { SAMPLED_KEY_BYTES, type SampledKey, sampledName } from '../../pipeline/sampledKey.js';
+import {
+  SAMPLED_KEY_BYTES,
+  type SampledKey,
+  sampledName,
+} from '../../pipeline/monitoring/sampledKey.js';
 
 /** Beyond so many, every command is treated like a cheap one. */
 const MAX_CANDIDATES = 1024;

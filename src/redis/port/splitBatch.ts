@@ -18,7 +18,7 @@ import { isInMask, storedKey } from '../../base/databases.js';
 import { ignore } from '../../base/ignore.js';
 import { SLOTS, slotOfName } from '../../base/slot.js';
 import { COST, chargeObjects, chargeWork } from '../../base/workBudget.js';
-import { maxUnreadBytes } from '../../pipeline/limits.js';
+import { maxUnreadBytes } from '../../pipeline/sessions/limits.js';
 import { StatusError } from '../../protocol/errors.js';
 import type { FrameWriter } from '../../protocol/frameWriter.js';
 import { hitsOf, missesOf, NOT_WATCHING, writeSlots } from '../../protocol/resp/call.js';

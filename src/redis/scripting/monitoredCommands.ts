@@ -8,7 +8,7 @@ import {
   MAX_SHOWN_ARGUMENTS,
   NO_ARGUMENTS,
   type RequestMonitor,
-} from '../../pipeline/requestMonitor.js';
+} from '../../pipeline/monitoring/requestMonitor.js';
 import { decodeCommand } from '../../protocol/resp/command.js';
 import { commandNameOf, keyspaceCommandOf } from '../engine/commandTable.js';
 import { fitsArity, keysOf } from '../engine/redisCommand.js';

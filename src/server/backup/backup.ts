@@ -23,7 +23,7 @@ import { BackupWriter } from '../../persistence/backup/backupWriter.js';
 import type { DataKeys } from '../../persistence/disk/encryption.js';
 import { recordOfResponse } from '../../persistence/format/record.js';
 import type { Pipeline } from '../../pipeline/pipeline.js';
-import { Session } from '../../pipeline/session.js';
+import { Session } from '../../pipeline/sessions/session.js';
 import { PAGE_HEADER_BYTES, walkRequest } from '../../pipeline/walk.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
 import { nextPartCursor, readPartRequest } from '../../protocol/parts.js';

@@ -14,7 +14,7 @@ import { messageOf } from '../../base/errors.js';
 import { ignore } from '../../base/ignore.js';
 import { invariant } from '../../base/invariant.js';
 import type { Random } from '../../base/random.js';
-import type { Service } from '../../pipeline/services.js';
+import type { Service } from '../../pipeline/stages/services.js';
 import { copyBytes } from '../../protocol/bytes.js';
 import { requestFrame } from '../../protocol/request.js';
 import { responseMessage } from '../../protocol/response.js';

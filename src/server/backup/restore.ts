@@ -30,7 +30,7 @@ import { BackupReader } from '../../persistence/backup/backupReader.js';
 import type { DataKeys } from '../../persistence/disk/encryption.js';
 import type { RecordCursor } from '../../persistence/format/record.js';
 import type { Pipeline } from '../../pipeline/pipeline.js';
-import { Session } from '../../pipeline/session.js';
+import { Session } from '../../pipeline/sessions/session.js';
 import { copyBytes, u32At } from '../../protocol/bytes.js';
 import { collectionTypeOf } from '../../protocol/collections.js';
 import type { FrameWriter } from '../../protocol/frameWriter.js';

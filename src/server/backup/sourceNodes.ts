@@ -8,7 +8,6 @@
 import { messageOf } from '../../base/errors.js';
 import { runTask } from '../../base/task.js';
 import { sleep } from '../../base/timers.js';
-import type { ReplicaAccess } from '../../cluster/coordinator/quorumRead.js';
 import { execute, type SendBatch } from '../../cluster/repair/batches.js';
 import { isLevelMet } from '../../cluster/replication/consistencyLevel.js';
 import {
@@ -17,8 +16,9 @@ import {
   quorumPeekRequest,
   type ReplicaResponse,
 } from '../../cluster/replication/replicaRequests.js';
+import type { ReplicaAccess } from '../../cluster/requests/quorum/quorumRead.js';
 import type { Forwarder } from '../../cluster/transport/forwarder.js';
-import type { ResponseCallback } from '../../pipeline/localClient.js';
+import type { ResponseCallback } from '../../pipeline/sessions/localClient.js';
 import {
   decodeWalkPage,
   type Selection as KeySelection,

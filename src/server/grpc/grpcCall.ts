@@ -7,7 +7,7 @@ import { constants, type ServerHttp2Stream } from 'node:http2';
 import { status as Code, type ServerInterceptingCallInterface } from '@grpc/grpc-js';
 import { ignore } from '../../base/ignore.js';
 import { runBudgeted } from '../../pipeline/budgetedTask.js';
-import type { RecordedClient } from '../../pipeline/localClient.js';
+import type { RecordedClient } from '../../pipeline/sessions/localClient.js';
 import { StatusError } from '../../protocol/errors.js';
 import { STATUS } from '../../protocol/status.js';
 import { Refusal } from '../../security/accessControl.js';

@@ -3,8 +3,8 @@
  * toward the thread's budget, and it is closed if it is among the largest when that is exceeded.
  */
 import type { ServerHttp2Session } from 'node:http2';
-import { maxUnreadBytes } from '../../pipeline/limits.js';
-import { describeConnection, Session } from '../../pipeline/session.js';
+import { maxUnreadBytes } from '../../pipeline/sessions/limits.js';
+import { describeConnection, Session } from '../../pipeline/sessions/session.js';
 import type { ClientDescription } from '../../protocol/http/diagnostics.js';
 import { UNAUTHENTICATED } from '../../security/principal.js';
 import type { ClientConnection } from '../ports/clientConnection.js';

@@ -8,9 +8,9 @@ import { DATABASE_RULE, isDatabase, storedKey } from '../../base/databases.js';
 import { SharedPool } from '../../base/sharedPool.js';
 import { withoutCharge } from '../../base/workBudget.js';
 import { InlineBudget, NEEDS_TURN, runCostly } from '../../pipeline/budgetedTask.js';
-import { type Limits, routesToMaster } from '../../pipeline/limits.js';
-import { labelOf } from '../../pipeline/session.js';
-import { TokenState } from '../../pipeline/tokenState.js';
+import { type Limits, routesToMaster } from '../../pipeline/sessions/limits.js';
+import { labelOf } from '../../pipeline/sessions/session.js';
+import { TokenState } from '../../pipeline/sessions/tokenState.js';
 import { badRequest } from '../../protocol/badRequest.js';
 import {
   CONSISTENCY_LEVELS,

@@ -4,10 +4,10 @@
  * a batch that runs is a request of its own, and is recorded by the batch's session.
  */
 import { isDatabase } from '../../base/databases.js';
+import { type SampledKey, sampledKey, sampledName } from '../../pipeline/monitoring/sampledKey.js';
 import { outcomeOf, type RequestRecorder } from '../../pipeline/requestStats/recorder.js';
 import { NO_DATABASE, OUTCOME, type Series } from '../../pipeline/requestStats/requestTable.js';
-import { type SampledKey, sampledKey, sampledName } from '../../pipeline/sampledKey.js';
-import { labelOf } from '../../pipeline/session.js';
+import { labelOf } from '../../pipeline/sessions/session.js';
 import { COMMANDS } from '../../protocol/commands.js';
 import { HTTP_ROUTES, type HttpRoute } from '../../protocol/http/httpRoutes.js';
 import { STATUS } from '../../protocol/status.js';

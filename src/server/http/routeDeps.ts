@@ -1,7 +1,7 @@
 import type { AdminHandler } from '../../admin/operations.js';
 import type { Runtime } from '../../base/runtime.js';
-import type { Limits } from '../../pipeline/limits.js';
 import type { Pipeline } from '../../pipeline/pipeline.js';
+import type { Limits } from '../../pipeline/sessions/limits.js';
 import type { AccessControl } from '../../security/accessControl.js';
 import type { Store } from '../../store/store.js';
 import type { ClusterView } from '../../topology/view.js';

@@ -3,7 +3,7 @@
 import { MAX_PAGE_KEYS } from '../../admin/diagnostics/keyListRequest.js';
 import { asBuffer } from '../../base/asBuffer.js';
 import { COST, chargeWork } from '../../base/workBudget.js';
-import { jsonKeyOf } from '../../pipeline/sampledKey.js';
+import { jsonKeyOf } from '../../pipeline/monitoring/sampledKey.js';
 import { badRequest } from '../../protocol/badRequest.js';
 import type { LockPage, StrongKeyPage } from '../../protocol/http/diagnostics.js';
 import type { Request } from '../../protocol/request.js';

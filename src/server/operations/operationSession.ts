@@ -4,10 +4,10 @@
  */
 import { COST, chargeWork, withoutCharge } from '../../base/workBudget.js';
 import { runBudgeted } from '../../pipeline/budgetedTask.js';
-import { type Limits, routesToMaster } from '../../pipeline/limits.js';
-import type { RecordedClient } from '../../pipeline/localClient.js';
 import type { Pipeline } from '../../pipeline/pipeline.js';
-import { Session } from '../../pipeline/session.js';
+import { type Limits, routesToMaster } from '../../pipeline/sessions/limits.js';
+import type { RecordedClient } from '../../pipeline/sessions/localClient.js';
+import { Session } from '../../pipeline/sessions/session.js';
 import { isWrite } from '../../protocol/commands.js';
 import { uncompressedLength } from '../../protocol/compression.js';
 import { InvalidArgumentError } from '../../protocol/errors.js';

@@ -2,8 +2,8 @@
 
 import { keyListRequest, type ScanPageRequest } from '../../admin/diagnostics/keyListRequest.js';
 import type { AdminArgs, AdminResult, ClusterChange } from '../../admin/operations.js';
-import type { RecordedClient } from '../../pipeline/localClient.js';
 import { OUTCOME } from '../../pipeline/requestStats/requestTable.js';
+import type { RecordedClient } from '../../pipeline/sessions/localClient.js';
 import { StatusError } from '../../protocol/errors.js';
 import type { StatusDocument } from '../../protocol/http/clusterDocuments.js';
 import type { KeyPage } from '../../protocol/http/diagnostics.js';

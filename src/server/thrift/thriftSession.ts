@@ -1,6 +1,6 @@
 /** The session of a Thrift connection, which adds the connection's buffers and backpressure. */
 
-import { describeConnection } from '../../pipeline/session.js';
+import { describeConnection } from '../../pipeline/sessions/session.js';
 import type { ClientDescription } from '../../protocol/http/diagnostics.js';
 import { UNAUTHENTICATED } from '../../security/principal.js';
 import { OperationSession } from '../operations/operationSession.js';

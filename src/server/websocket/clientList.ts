@@ -1,6 +1,6 @@
 /** Lists the connections of one thread, except those of HTTP. */
 import { MAX_LISTED_CLIENTS } from '../../admin/diagnostics/messages.js';
-import type { Session } from '../../pipeline/session.js';
+import type { Session } from '../../pipeline/sessions/session.js';
 import type { Diagnostics } from '../../protocol/http/diagnostics.js';
 
 /** Those that have sent the most frames come first. `nowMs` is monotonic. */

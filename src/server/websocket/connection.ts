@@ -15,9 +15,13 @@
  */
 
 import type { Timers } from '../../base/timers.js';
-import { type Limits, MAX_HANDSHAKE_UNREAD_BYTES, routesToMaster } from '../../pipeline/limits.js';
 import type { Pipeline } from '../../pipeline/pipeline.js';
-import { describeConnection, Session } from '../../pipeline/session.js';
+import {
+  type Limits,
+  MAX_HANDSHAKE_UNREAD_BYTES,
+  routesToMaster,
+} from '../../pipeline/sessions/limits.js';
+import { describeConnection, Session } from '../../pipeline/sessions/session.js';
 import { COUNTER, increment, type ThreadCounters } from '../../pipeline/sharedState.js';
 import { isRoutedWrite } from '../../protocol/commands.js';
 import { isLastFragment, reassemble } from '../../protocol/fragments.js';

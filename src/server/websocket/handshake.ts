@@ -7,7 +7,7 @@
 import { isUtf8 } from 'node:buffer';
 import { VERSION } from '../../base/version.js';
 import type { PeerAuthenticator } from '../../cluster/transport/peerCredentials.js';
-import { type Limits, MAX_HANDSHAKE_UNREAD_BYTES } from '../../pipeline/limits.js';
+import { type Limits, MAX_HANDSHAKE_UNREAD_BYTES } from '../../pipeline/sessions/limits.js';
 import { commandOf } from '../../protocol/commands.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
 import {

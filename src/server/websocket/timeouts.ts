@@ -22,8 +22,8 @@
  * thousands of idle connections are not pinged at once.
  */
 import type { Clock } from '../../base/clock.js';
-import { MAX_HANDSHAKE_UNREAD_BYTES } from '../../pipeline/limits.js';
-import type { Session } from '../../pipeline/session.js';
+import { MAX_HANDSHAKE_UNREAD_BYTES } from '../../pipeline/sessions/limits.js';
+import type { Session } from '../../pipeline/sessions/session.js';
 import { Connection } from './connection.js';
 
 /** Each authenticated connection is checked once in this many ticks. */

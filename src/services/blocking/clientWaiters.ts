@@ -5,9 +5,9 @@
 import { ignore } from '../../base/ignore.js';
 import type { Runtime } from '../../base/runtime.js';
 import type { Timer } from '../../base/timers.js';
-import { forwardRequest } from '../../cluster/coordinator/peerRequests.js';
+import { forwardRequest } from '../../cluster/requests/forwarding/peerRequests.js';
 import type { Forwarder } from '../../cluster/transport/forwarder.js';
-import type { ResponseCallback } from '../../pipeline/localClient.js';
+import type { ResponseCallback } from '../../pipeline/sessions/localClient.js';
 import { STATUS } from '../../protocol/status.js';
 import type { Member } from '../../topology/topology.js';
 import type { ClusterView } from '../../topology/view.js';

@@ -9,8 +9,9 @@
  * A turn lasts two seconds, and a place five. The response is NO_SPACE if there are too many
  * waiters. All waiters of a connection leave when it closes.
  */
-import type { Service } from '../../pipeline/services.js';
-import type { Session } from '../../pipeline/session.js';
+
+import type { Session } from '../../pipeline/sessions/session.js';
+import type { Service } from '../../pipeline/stages/services.js';
 import { requestFrame } from '../../protocol/request.js';
 import type { RequestReader } from '../../protocol/requestReader.js';
 import { responseMessage } from '../../protocol/response.js';

@@ -1,9 +1,9 @@
 /** The pipeline service for the native pub/sub requests, of clients and of other nodes. */
 import type { Timers } from '../../base/timers.js';
-import { type Limits, MAX_PENDING_READ_BYTES } from '../../pipeline/limits.js';
-import { MemoryReservation } from '../../pipeline/memoryBudget.js';
-import type { Service } from '../../pipeline/services.js';
-import type { Session } from '../../pipeline/session.js';
+import { type Limits, MAX_PENDING_READ_BYTES } from '../../pipeline/sessions/limits.js';
+import { MemoryReservation } from '../../pipeline/sessions/memoryBudget.js';
+import type { Session } from '../../pipeline/sessions/session.js';
+import type { Service } from '../../pipeline/stages/services.js';
 import { commandOf } from '../../protocol/commands.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
 import { encodeMessage, encodeReceivers } from '../../protocol/pubsub.js';

@@ -4,7 +4,7 @@ import { SharedPool } from '../../base/sharedPool.js';
 import { sumOf } from '../../base/sum.js';
 import { COST, chargeObjects, chargeWork } from '../../base/workBudget.js';
 import { MAX_TABLE_BYTES } from '../../config/processBudget.js';
-import type { Limits } from '../../pipeline/limits.js';
+import type { Limits } from '../../pipeline/sessions/limits.js';
 import { COUNTER, type ThreadCounters } from '../../pipeline/sharedState.js';
 import type { Message } from '../../protocol/pubsub.js';
 import { MAX_PATTERN_BYTES, matchesGlob } from '../../protocol/resp/glob.js';

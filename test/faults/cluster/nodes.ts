@@ -8,10 +8,10 @@ import { systemClock } from '../../../src/base/clock.js';
 import { messageOf } from '../../../src/base/errors.js';
 import { systemRandom } from '../../../src/base/random.js';
 import { createClient } from '../../../src/client/client.js';
+import type { SocketFactory } from '../../../src/client/connection/socket.js';
 import { type Client, type ClientOptions, connect } from '../../../src/client/index.js';
-import { nodeSockets } from '../../../src/client/nodeSocket.js';
-import { nodeTimers } from '../../../src/client/nodeTimers.js';
-import type { SocketFactory } from '../../../src/client/socket.js';
+import { nodeSockets } from '../../../src/client/platform/nodeSocket.js';
+import { nodeTimers } from '../../../src/client/platform/nodeTimers.js';
 import type { StatusDocument } from '../../../src/protocol/http/clusterDocuments.js';
 import {
   type HttpOptions,

@@ -51,7 +51,7 @@ const BANS: readonly Ban[] = [
   },
   {
     modules: /^(node:)?timers(\/promises)?$/,
-    allowedIn: /^src\/(base\/timers|client\/nodeTimers)\.ts$/,
+    allowedIn: /^src\/(base\/timers|client\/platform\/nodeTimers)\.ts$/,
     instead: 'take Timers (src/base/timers.ts) as an argument',
   },
   {

@@ -12,8 +12,8 @@ import type {
 import { DEFAULT_MAX_WORK, MIN_MAX_WORK } from '../../../src/base/workBudget.js';
 import { RPC_BODY_MAX } from '../../../src/cluster/transport/rpc.js';
 import { takeSnapshot } from '../../../src/metrics/snapshot.js';
+import { SLOW_LOG_ENTRIES } from '../../../src/pipeline/monitoring/slowLog.js';
 import { OUTCOME } from '../../../src/pipeline/requestStats/requestTable.js';
-import { SLOW_LOG_ENTRIES } from '../../../src/pipeline/slowLog.js';
 import { FLAG_TTL, OP_DELETE } from '../../../src/protocol/wire.js';
 import { frameOf, set } from '../../e2e/support/rawSocket.js';
 import { metricSourcesOf } from '../../support/metricSources.js';

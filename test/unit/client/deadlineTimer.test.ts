@@ -1,6 +1,6 @@
 /** The cost of deadline sweeps when very many calls are pending. */
 import { expect, test } from 'vitest';
-import { DeadlineTimer } from '../../../src/client/deadlineTimer.js';
+import { DeadlineTimer } from '../../../src/client/calls/deadlineTimer.js';
 import { FakeEnvironment } from './support/fakeEnvironment.js';
 
 /** Counts the sweeps in one second during which a deadline passes every millisecond. */

@@ -2,7 +2,7 @@
 import { describe, expect, test } from 'vitest';
 import { seededRandom } from '../../../src/base/random.js';
 import type { Client } from '../../../src/client/client.js';
-import { PING_ID } from '../../../src/client/keepalive.js';
+import { PING_ID } from '../../../src/client/connection/keepalive.js';
 import type { ClientOptions } from '../../../src/client/options.js';
 import { STATUS } from '../../../src/protocol/status.js';
 import { TAG_KEY_PREFIX } from '../../../src/protocol/taggedEntry.js';

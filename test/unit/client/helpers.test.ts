@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { Fifo } from '../../../src/base/fifo.js';
-import { parseAddress } from '../../../src/client/address.js';
+import { parseAddress } from '../../../src/client/connection/address.js';
 import { connect } from '../../../src/client/index.js';
 import { resolveOptions } from '../../../src/client/options.js';
 import { InvalidArgumentError } from '../../../src/protocol/errors.js';

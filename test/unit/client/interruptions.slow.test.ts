@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import type { Client } from '../../../src/client/client.js';
-import { nodeTimers } from '../../../src/client/nodeTimers.js';
+import { nodeTimers } from '../../../src/client/platform/nodeTimers.js';
 import { repeatUntilTimeout, runNearStackLimit } from '../../support/interruptions.js';
 import { FakeCluster } from './support/fakeCluster.js';
 import { FakeEnvironment, type TrackedPromise, track } from './support/fakeEnvironment.js';

@@ -1,8 +1,13 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
+import {
+  blockingOf,
+  callRequest,
+  firstKeyAt,
+  parseCall,
+} from '../../../src/client/calls/redisCall.js';
+import { AS_BYTES, AS_TEXT, ReplyReader } from '../../../src/client/calls/redisReply.js';
 import { ElementCodec } from '../../../src/client/collections/elements.js';
-import { blockingOf, callRequest, firstKeyAt, parseCall } from '../../../src/client/redisCall.js';
-import { AS_BYTES, AS_TEXT, ReplyReader } from '../../../src/client/redisReply.js';
 import { DEFAULT_CODEC } from '../../../src/protocol/codec.js';
 import { encodeCall } from '../../../src/protocol/resp/call.js';
 import { double, error, map, OK, type Reply, set } from '../../../src/protocol/resp/reply.js';

@@ -1,6 +1,6 @@
 /** Multi-key calls in which an unreachable node owns some of the keys. */
 import { expect, test } from 'vitest';
-import { BATCH_SLICE } from '../../../src/client/batchCall.js';
+import { BATCH_SLICE } from '../../../src/client/calls/batchCall.js';
 import { FakeCluster } from './support/fakeCluster.js';
 import { FakeEnvironment, track } from './support/fakeEnvironment.js';
 

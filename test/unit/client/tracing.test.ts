@@ -1,9 +1,9 @@
 /** Which node the trace of a call names in a cluster. */
 import { tracingChannel } from 'node:diagnostics_channel';
 import { describe, expect, onTestFinished, test } from 'vitest';
-import { ChannelTracer } from '../../../src/client/channelTracer.js';
 import type { Client } from '../../../src/client/client.js';
-import type { TraceMessage } from '../../../src/client/tracing.js';
+import { ChannelTracer } from '../../../src/client/telemetry/channelTracer.js';
+import type { TraceMessage } from '../../../src/client/telemetry/tracing.js';
 import { FakeCluster } from './support/fakeCluster.js';
 import { FakeEnvironment, track } from './support/fakeEnvironment.js';
 

@@ -4,7 +4,7 @@ import type { Flags } from '../../../src/config/layers.js';
 import { loadConfig } from '../../../src/config/load.js';
 import { budgetWarning, isMemoryShort } from '../../../src/config/processBudget.js';
 import { storeOptions } from '../../../src/persistence/storeOptions.js';
-import { limitsOf } from '../../../src/pipeline/limits.js';
+import { limitsOf } from '../../../src/pipeline/sessions/limits.js';
 import { computeGeometry } from '../../../src/store/geometry.js';
 import { Store } from '../../../src/store/store.js';
 

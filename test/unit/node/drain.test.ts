@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
 import { seededRandom } from '../../../src/base/random.js';
-import { WriteAcks } from '../../../src/cluster/coordinator/writeAcks.js';
 import { createSampleBuffer } from '../../../src/cluster/rebalance/requestSampler.js';
 import { ReplicationProgress } from '../../../src/cluster/replication/replicationProgress.js';
+import { WriteAcks } from '../../../src/cluster/requests/quorum/writeAcks.js';
 import type { SharedClusterState } from '../../../src/cluster/sharedClusterState.js';
 import { NO_CREDENTIALS } from '../../../src/cluster/transport/peerCredentials.js';
 import { LAZY_CALL_RUNNER } from '../../../src/node/commandRunner.js';

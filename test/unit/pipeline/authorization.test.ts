@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { authorize } from '../../../src/pipeline/authorization.js';
+import { authorize } from '../../../src/pipeline/stages/authorization.js';
 import { PERMISSION } from '../../../src/protocol/commands.js';
 import type { Request } from '../../../src/protocol/request.js';
 import { statusName } from '../../../src/protocol/status.js';

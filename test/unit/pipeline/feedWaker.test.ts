@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { FeedWaker } from '../../../src/pipeline/feedWaker.js';
+import { FeedWaker } from '../../../src/pipeline/stages/feedWaker.js';
 import type { Request } from '../../../src/protocol/request.js';
 import { Store } from '../../../src/store/store.js';
 import { frameOf, get, set } from '../../e2e/support/rawSocket.js';

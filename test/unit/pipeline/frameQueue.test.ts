@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { FrameQueue } from '../../../src/pipeline/frameQueue.js';
+import { FrameQueue } from '../../../src/pipeline/sessions/frameQueue.js';
 
 describe('FrameQueue', () => {
   const bytes = (length: number): Uint8Array => new Uint8Array(length);

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { type Held, HoldQueue } from '../../../src/pipeline/holdQueue.js';
+import { type Held, HoldQueue } from '../../../src/pipeline/stages/holdQueue.js';
 import { CLIENT } from '../../../src/security/principal.js';
 import { RecordingSession } from '../../support/pipelineHarness.js';
 

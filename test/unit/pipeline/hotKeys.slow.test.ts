@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { jsonKeyOfSample } from '../../../src/pipeline/sampledKey.js';
+import { jsonKeyOfSample } from '../../../src/pipeline/monitoring/sampledKey.js';
 import { requestFrame } from '../../../src/protocol/request.js';
 import { NAMESPACE_STRONG } from '../../../src/protocol/wire.js';
 import { PEER } from '../../../src/security/principal.js';

@@ -1,13 +1,13 @@
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { seededRandom } from '../../../src/base/random.js';
-import { callRequest as clientCall } from '../../../src/client/redisCall.js';
-import { offerFrame } from '../../../src/pipeline/monitoredFrames.js';
+import { callRequest as clientCall } from '../../../src/client/calls/redisCall.js';
+import { offerFrame } from '../../../src/pipeline/monitoring/monitoredFrames.js';
 import {
   KEPT_REQUESTS,
   LEASE_MS,
   MAX_VIEWERS,
   type MonitorQuery,
-} from '../../../src/pipeline/requestMonitor.js';
+} from '../../../src/pipeline/monitoring/requestMonitor.js';
 import { quotedWords } from '../../../src/prompt/liveRequests.js';
 import { pack } from '../../../src/protocol/messagePack.js';
 import { requestFrame } from '../../../src/protocol/request.js';

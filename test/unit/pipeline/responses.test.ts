@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { acknowledgesWrite, failWrites } from '../../../src/pipeline/responses.js';
+import { acknowledgesWrite, failWrites } from '../../../src/pipeline/stages/responses.js';
 import { describeBuilds } from '../../support/builds.js';
 import {
   concat,

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { MemoryReservation } from '../../../src/pipeline/memoryBudget.js';
-import { SessionMemory } from '../../../src/pipeline/sessionMemory.js';
+import { MemoryReservation } from '../../../src/pipeline/sessions/memoryBudget.js';
+import { SessionMemory } from '../../../src/pipeline/sessions/sessionMemory.js';
 import { PEER } from '../../../src/security/principal.js';
 import { frameOf, get } from '../../e2e/support/rawSocket.js';
 import { ConnectionHarness } from '../../support/connectionHarness.js';

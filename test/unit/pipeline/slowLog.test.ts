@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { HoldQueue } from '../../../src/pipeline/holdQueue.js';
+import { HoldQueue } from '../../../src/pipeline/stages/holdQueue.js';
 import { requestFrame } from '../../../src/protocol/request.js';
 import { OP_SCAN } from '../../../src/protocol/wire.js';
 import { PEER } from '../../../src/security/principal.js';

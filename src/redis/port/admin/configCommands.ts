@@ -4,7 +4,7 @@ import { messageOf } from '../../../base/errors.js';
 import { parseSize } from '../../../base/sizes.js';
 import { MAX_SETTING_NAME, MAX_SETTING_TEXT } from '../../../config/runningSettings.js';
 import { SETTING_NAMES, type SettingName } from '../../../config/settings.js';
-import { SLOW_LOG_ENTRIES } from '../../../pipeline/slowLog.js';
+import { SLOW_LOG_ENTRIES } from '../../../pipeline/monitoring/slowLog.js';
 import { matchesGlob } from '../../../protocol/resp/glob.js';
 import { map, OK, type Reply, ReplyError } from '../../../protocol/resp/reply.js';
 import { originOf } from '../../../security/clientPrincipal.js';

@@ -1,10 +1,10 @@
 /**
  * WAIT. An owner has the connection's writes once it has everything that their executors have
- * executed so far, so only those nodes are asked (`cluster/coordinator/replicaChecks.ts`).
+ * executed so far, so only those nodes are asked (`cluster/requests/delivery/replicaChecks.ts`).
  */
 import { withResolvers } from '../../../base/promises.js';
 import type { Timer } from '../../../base/timers.js';
-import type { ReplicaVerdict } from '../../../cluster/coordinator/replicaChecks.js';
+import type { ReplicaVerdict } from '../../../cluster/requests/delivery/replicaChecks.js';
 import { ReplyError } from '../../../protocol/resp/reply.js';
 import type { ProtocolHost } from '../../../server/ports/protocolServer.js';
 import type { Member } from '../../../topology/topology.js';

@@ -2,7 +2,7 @@
 
 import { sleep, type Timer } from '../../../base/timers.js';
 import { peekFlags } from '../../../cluster/replication/replicaRequests.js';
-import type { ResponseCallback } from '../../../pipeline/localClient.js';
+import type { ResponseCallback } from '../../../pipeline/sessions/localClient.js';
 import { COUNTER } from '../../../pipeline/sharedState.js';
 import { CHANGE_CLEAR, CHANGE_RESET, ChangeReader } from '../../../protocol/changes.js';
 import { requestFrame } from '../../../protocol/request.js';

@@ -9,7 +9,7 @@ import { coalesce } from '../../../base/coalesce.js';
 import { SharedPool } from '../../../base/sharedPool.js';
 import type { Timer, Timers } from '../../../base/timers.js';
 import { MAX_TABLE_BYTES } from '../../../config/processBudget.js';
-import type { ResponseCallback } from '../../../pipeline/localClient.js';
+import type { ResponseCallback } from '../../../pipeline/sessions/localClient.js';
 import { CHANGE_DELETE, CHANGE_SET } from '../../../protocol/changes.js';
 import type { ResponseReader } from '../../../protocol/responseReader.js';
 import { STATUS } from '../../../protocol/status.js';

@@ -12,7 +12,7 @@ import { codeOf } from '../../../base/errors.js';
 import { ignore } from '../../../base/ignore.js';
 import { SlotTable } from '../../../base/slotTable.js';
 import { exchangeKeyProofs } from '../../../cluster/transport/keyProofs.js';
-import { maxUnreadBytes } from '../../../pipeline/limits.js';
+import { maxUnreadBytes } from '../../../pipeline/sessions/limits.js';
 import { CLOSE_GOING_AWAY, SOCKET_PATH, SUBPROTOCOL } from '../../../protocol/wire.js';
 import { PEER_LINK_HEADER } from '../../../security/remoteEndpoint.js';
 import type { TlsCredentials } from '../../../security/tlsFiles.js';

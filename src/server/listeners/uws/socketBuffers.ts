@@ -2,7 +2,7 @@
 import { loadNativeFunction } from '../../../base/ffi.js';
 import { ignore } from '../../../base/ignore.js';
 import { MIB } from '../../../base/sizes.js';
-import { type Limits, maxUnreadBytes } from '../../../pipeline/limits.js';
+import { type Limits, maxUnreadBytes } from '../../../pipeline/sessions/limits.js';
 import type { SocketBuffers } from './nativeSocket.js';
 
 /** The allowance is this share of the thread's budget for connections, up to a maximum. */

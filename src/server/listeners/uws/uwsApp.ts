@@ -1,5 +1,5 @@
 /** A uWebSockets.js app that serves WebSockets, and no other HTTP request. */
-import type { Limits } from '../../../pipeline/limits.js';
+import type { Limits } from '../../../pipeline/sessions/limits.js';
 import { SOCKET_PATH, SUBPROTOCOL } from '../../../protocol/wire.js';
 import { PEER_LINK_HEADER, type RemoteEndpoint } from '../../../security/remoteEndpoint.js';
 import type { TlsCredentials } from '../../../security/tlsFiles.js';

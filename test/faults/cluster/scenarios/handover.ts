@@ -9,7 +9,7 @@
 import { rmSync } from 'node:fs';
 import { setTimeout as wait } from 'node:timers/promises';
 import { slotOf } from '../../../../src/base/slot.js';
-import { NO_HANDOVER_MESSAGE } from '../../../../src/cluster/rebalance/failover.js';
+import { NO_HANDOVER_MESSAGE } from '../../../../src/cluster/masters/failover.js';
 import { plainValue, RespClient, type RespValue } from '../../../support/respClient.js';
 import type { ScenarioContext } from '../faultUnderLoad.js';
 import { addressOf } from '../network.js';

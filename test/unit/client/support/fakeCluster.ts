@@ -1,7 +1,7 @@
 /** Scripted cluster nodes for a client in a `FakeEnvironment`. */
 import type { Client } from '../../../../src/client/client.js';
 import { createClient } from '../../../../src/client/client.js';
-import { PING_ID } from '../../../../src/client/keepalive.js';
+import { PING_ID } from '../../../../src/client/connection/keepalive.js';
 import type { ClientOptions } from '../../../../src/client/options.js';
 import { WATCH_TOPOLOGY_ID } from '../../../../src/client/routing/topologyWatch.js';
 import type { NodeIdentity } from '../../../../src/protocol/hello.js';

@@ -5,10 +5,10 @@
 import type { Clock } from '../../../../src/base/clock.js';
 import type { Timer, Timers } from '../../../../src/base/timers.js';
 import { type Client, createClient } from '../../../../src/client/client.js';
+import type { Socket, SocketEvents } from '../../../../src/client/connection/socket.js';
 import type { ClientEvent } from '../../../../src/client/events.js';
 import type { ClientOptions } from '../../../../src/client/options.js';
 import type { Runtime } from '../../../../src/client/runtime.js';
-import type { Socket, SocketEvents } from '../../../../src/client/socket.js';
 import { FrameWriter } from '../../../../src/protocol/frameWriter.js';
 import { RequestReader } from '../../../../src/protocol/requestReader.js';
 import { encodeResponse, type Response } from '../../../../src/protocol/response.js';

@@ -3,7 +3,7 @@ import { NO_CLEARS } from '../../../../src/base/databases.js';
 import { systemRandom } from '../../../../src/base/random.js';
 import { TokenBucket } from '../../../../src/base/tokenBucket.js';
 import { Resync, type ResyncDeps } from '../../../../src/cluster/remote/resync.js';
-import type { ResponseCallback } from '../../../../src/pipeline/localClient.js';
+import type { ResponseCallback } from '../../../../src/pipeline/sessions/localClient.js';
 import { RequestReader } from '../../../../src/protocol/requestReader.js';
 import { responseMessage } from '../../../../src/protocol/response.js';
 import { ResponseReader } from '../../../../src/protocol/responseReader.js';

@@ -8,9 +8,9 @@ import { NO_CREDENTIALS } from '../../../../src/cluster/transport/peerCredential
 import type { Link, PeerLinkDeps } from '../../../../src/cluster/transport/peerLink.js';
 import { PositionTable } from '../../../../src/persistence/wal/positionTable.js';
 import type { TierLink } from '../../../../src/pipeline/executor.js';
-import { FrameCall } from '../../../../src/pipeline/localClient.js';
 import type { Pipeline } from '../../../../src/pipeline/pipeline.js';
-import type { SessionMemoryLimits } from '../../../../src/pipeline/sessionMemory.js';
+import { FrameCall } from '../../../../src/pipeline/sessions/localClient.js';
+import type { SessionMemoryLimits } from '../../../../src/pipeline/sessions/sessionMemory.js';
 import { SharedState } from '../../../../src/pipeline/sharedState.js';
 import { dotSource } from '../../../../src/pipeline/siblings/register.js';
 import { ResponseReader } from '../../../../src/protocol/responseReader.js';

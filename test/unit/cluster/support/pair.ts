@@ -1,7 +1,7 @@
 import { FanOut } from '../../../../src/cluster/replication/fanOut.js';
 import { ReplicationProgress } from '../../../../src/cluster/replication/replicationProgress.js';
 import { Sender } from '../../../../src/cluster/replication/sender.js';
-import type { ResponseCallback } from '../../../../src/pipeline/localClient.js';
+import type { ResponseCallback } from '../../../../src/pipeline/sessions/localClient.js';
 import { ResponseReader } from '../../../../src/protocol/responseReader.js';
 import { ClusterView } from '../../../../src/topology/view.js';
 import { MIB, Rig } from '../../../support/rig.js';

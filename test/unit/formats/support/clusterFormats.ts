@@ -8,6 +8,14 @@ import {
   restorationCodec,
 } from '../../../../src/cluster/durable/messages.js';
 import { createEntry } from '../../../../src/cluster/durable/partitionLogs.js';
+import {
+  decodeHandoverStatus,
+  encodeHandoverStatus,
+} from '../../../../src/cluster/masters/masterHandover.js';
+import {
+  leaseRequestCodec,
+  leaseResponseCodec,
+} from '../../../../src/cluster/masters/masterLease.js';
 import { linkReportCodec } from '../../../../src/cluster/membership/linkMonitor.js';
 import { decodeStatus, encodeStatus } from '../../../../src/cluster/metadata/bootstrapStatus.js';
 import {
@@ -15,14 +23,6 @@ import {
   encodeAnnouncement,
 } from '../../../../src/cluster/metadata/controller.js';
 import * as metadata from '../../../../src/cluster/metadata/message.js';
-import {
-  decodeHandoverStatus,
-  encodeHandoverStatus,
-} from '../../../../src/cluster/rebalance/masterHandover.js';
-import {
-  leaseRequestCodec,
-  leaseResponseCodec,
-} from '../../../../src/cluster/rebalance/masterLease.js';
 import { decodeReport, encodeReport } from '../../../../src/cluster/rebalance/rebalancer.js';
 import { GROUPS } from '../../../../src/cluster/repair/hashTree.js';
 import * as repair from '../../../../src/cluster/repair/repairMessage.js';

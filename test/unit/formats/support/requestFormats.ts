@@ -4,14 +4,17 @@
  */
 
 import { peerCallRequest } from '../../../../src/admin/peerCalls.js';
-import { FOR_MASTER, indirectRequest } from '../../../../src/cluster/coordinator/peerRequests.js';
-import { replicaCheckRequest } from '../../../../src/cluster/coordinator/replicaChecks.js';
 import { partRequest } from '../../../../src/cluster/durable/messages.js';
 import { resyncRequest } from '../../../../src/cluster/remote/resyncRequest.js';
 import { withholdRequest } from '../../../../src/cluster/remote/withholdRequest.js';
 import { CLOCK_REQUEST } from '../../../../src/cluster/replication/clockMonitor.js';
 import { decodeFence, encodeFence } from '../../../../src/cluster/replication/epochFence.js';
 import * as watermark from '../../../../src/cluster/replication/watermarkCheck.js';
+import { replicaCheckRequest } from '../../../../src/cluster/requests/delivery/replicaChecks.js';
+import {
+  FOR_MASTER,
+  indirectRequest,
+} from '../../../../src/cluster/requests/forwarding/peerRequests.js';
 import { gossipRequest } from '../../../../src/cluster/transport/controlLink.js';
 import { RPC_TOPICS } from '../../../../src/cluster/transport/rpc.js';
 import { u32At } from '../../../../src/protocol/bytes.js';

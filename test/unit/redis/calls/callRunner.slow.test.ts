@@ -1,6 +1,6 @@
 import { beforeEach, describe, expect, test, vi } from 'vitest';
-import { authorize } from '../../../../src/pipeline/authorization.js';
 import { FairQueue } from '../../../../src/pipeline/fairQueue.js';
+import { authorize } from '../../../../src/pipeline/stages/authorization.js';
 import { PERMISSION } from '../../../../src/protocol/commands.js';
 import type { Request } from '../../../../src/protocol/request.js';
 import { STATUS } from '../../../../src/protocol/status.js';

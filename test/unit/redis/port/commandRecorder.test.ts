@@ -1,10 +1,10 @@
 /** The cases that real nodes cannot be made to show; `test/e2e/counting/` has every command. */
 import { expect, it, vi } from 'vitest';
+import { jsonKeyOfSample } from '../../../../src/pipeline/monitoring/sampledKey.js';
 import {
   NO_DATABASE,
   type SeriesStats,
 } from '../../../../src/pipeline/requestStats/requestTable.js';
-import { jsonKeyOfSample } from '../../../../src/pipeline/sampledKey.js';
 import { COUNTER } from '../../../../src/pipeline/sharedState.js';
 import { keyspaceCommandOf } from '../../../../src/redis/engine/commandTable.js';
 import { constant } from '../../../../src/redis/engine/tableCore.js';

@@ -2,7 +2,7 @@
 import { setImmediate } from 'node:timers/promises';
 import { expect, test } from 'vitest';
 import { SLOTS } from '../../../../src/base/slot.js';
-import type { ReplicaVerdict } from '../../../../src/cluster/coordinator/replicaChecks.js';
+import type { ReplicaVerdict } from '../../../../src/cluster/requests/delivery/replicaChecks.js';
 import { wait } from '../../../../src/redis/port/admin/wait.js';
 import type { ConnectionState } from '../../../../src/redis/port/connectionState.js';
 import { ANY_SLOT, WriteSet } from '../../../../src/redis/port/writeSet.js';

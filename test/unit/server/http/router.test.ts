@@ -4,7 +4,7 @@ import { systemClock } from '../../../../src/base/clock.js';
 import { seededRandom } from '../../../../src/base/random.js';
 import { RequestRecorder } from '../../../../src/pipeline/requestStats/recorder.js';
 import { RequestTable } from '../../../../src/pipeline/requestStats/requestTable.js';
-import type { Session } from '../../../../src/pipeline/session.js';
+import type { Session } from '../../../../src/pipeline/sessions/session.js';
 import {
   HTTP_ROUTES,
   type HttpRoute,

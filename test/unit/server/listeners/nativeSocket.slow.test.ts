@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { seededRandom } from '../../../../src/base/random.js';
-import type { Limits } from '../../../../src/pipeline/limits.js';
+import type { Limits } from '../../../../src/pipeline/sessions/limits.js';
 import type { UwsSocket } from '../../../../src/server/listeners/uws/binding.js';
 import { NativeSocket } from '../../../../src/server/listeners/uws/nativeSocket.js';
 import { createSocketBuffers } from '../../../../src/server/listeners/uws/socketBuffers.js';

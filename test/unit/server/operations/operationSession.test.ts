@@ -1,8 +1,8 @@
 import { gzipSync } from 'node:zlib';
 import { describe, expect, it } from 'vitest';
-import { FrameQueue } from '../../../../src/pipeline/frameQueue.js';
-import type { Session } from '../../../../src/pipeline/session.js';
-import { TokenState } from '../../../../src/pipeline/tokenState.js';
+import { FrameQueue } from '../../../../src/pipeline/sessions/frameQueue.js';
+import type { Session } from '../../../../src/pipeline/sessions/session.js';
+import { TokenState } from '../../../../src/pipeline/sessions/tokenState.js';
 import { RequestReader } from '../../../../src/protocol/requestReader.js';
 import { responseMessage } from '../../../../src/protocol/response.js';
 import { SessionToken } from '../../../../src/protocol/sessionToken.js';

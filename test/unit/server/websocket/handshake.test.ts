@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import { readHelloResponse } from '../../../../src/client/handshake.js';
+import { readHelloResponse } from '../../../../src/client/connection/handshake.js';
 import { PeerAuthenticator } from '../../../../src/cluster/transport/peerCredentials.js';
-import { MAX_HANDSHAKE_UNREAD_BYTES } from '../../../../src/pipeline/limits.js';
+import { MAX_HANDSHAKE_UNREAD_BYTES } from '../../../../src/pipeline/sessions/limits.js';
 import { ResponseReader } from '../../../../src/protocol/responseReader.js';
 import { STATUS } from '../../../../src/protocol/status.js';
 import { OP_GET, OP_IDENTIFY, OP_PING } from '../../../../src/protocol/wire.js';

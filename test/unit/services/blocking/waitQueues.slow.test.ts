@@ -2,7 +2,7 @@
 import { setImmediate } from 'node:timers/promises';
 import { expect, it, onTestFinished } from 'vitest';
 import { seededRandom } from '../../../../src/base/random.js';
-import { SessionMemory } from '../../../../src/pipeline/sessionMemory.js';
+import { SessionMemory } from '../../../../src/pipeline/sessions/sessionMemory.js';
 import { STATUS } from '../../../../src/protocol/status.js';
 import { TYPE_LIST, TYPE_SORTED_SET } from '../../../../src/protocol/wire.js';
 import { CLIENT, PEER } from '../../../../src/security/principal.js';

@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
 import { expect, onTestFinished } from 'vitest';
 import { MIB } from '../../../../../src/base/sizes.js';
-import type { Limits } from '../../../../../src/pipeline/limits.js';
+import type { Limits } from '../../../../../src/pipeline/sessions/limits.js';
 import { COUNTER, increment } from '../../../../../src/pipeline/sharedState.js';
 import { DIRECT } from '../../../../../src/pipeline/stage.js';
 import { RequestReader } from '../../../../../src/protocol/requestReader.js';

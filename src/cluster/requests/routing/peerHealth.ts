@@ -1,0 +1,228 @@
+/**
+ * The state of each peer for one thread. Its links show a fault within milliseconds, whereas gossip
+ * takes seconds to declare a member dead.
+ *
+ *   up ── silent ──────▶ doubtful ── a response ──────────────────────────▶ up
+ *    └─── link failed ─▶ doubtful ─┬ another member reaches it ─▶ indirect ─▶ up
+ *                                  └ none does ─▶ down ─▶ doubtful, until it has the writes ─▶ up
+ *                                                         that other owners took in its place
+ *
+ * A peer is `down` only once the measured spread of the members' clocks has passed, so that a write
+ * at another owner wins over its last ones.
+ */
+import { requestFrame } from '../../../protocol/request.js';
+import type { Watermark } from '../../../protocol/sessionToken.js';
+import { STATUS } from '../../../protocol/status.js';
+import { FLAG_NO_VALUE, FLAG_PEEK, OP_GET } from '../../../protocol/wire.js';
+import type { Member } from '../../../topology/topology.js';
+import type { ReadYourWrites } from '../delivery/readYourWrites.js';
+import { indirectRequest, intermediaryFor } from '../forwarding/peerRequests.js';
+import type { ReplicaAccess } from '../quorum/quorumRead.js';
+
+/**
+ * - `indirect`: its requests go through another member.
+ * - `doubtful`: it gets no requests, and no other owner takes its writes.
+ * - `down`: other owners take its blind writes.
+ */
+export type PeerState = 'up' | 'indirect' | 'doubtful' | 'down';
+
+export interface PeerHealthDeps extends Omit<ReplicaAccess, 'callLocal'> {
+  readonly readYourWrites: Pick<
+    ReadYourWrites,
+    'currentWatermark' | 'fetchWatermark' | 'findWitnesses'
+  >;
+  /** The state of a peer may have changed. It is never called while a frame is routed. */
+  readonly onChange: () => void;
+}
+
+/** A link that has failed. The times are on the monotonic clock. */
+interface Outage {
+  /** From then on, every clock has passed the versions that the peer issued before the failure. */
+  readonly clocksPassedMs: number;
+  /** The result of the last probe through another member, and its start. */
+  verdict: Exclude<PeerState, 'up'>;
+  probedMs: number;
+  isProbing: boolean;
+}
+
+/** The writes that other owners have taken while a peer was down. */
+interface MissedWrites {
+  readonly executors: Set<string>;
+  /** Set when the peer has returned: the end of the wait, on the monotonic clock. */
+  untilMs?: number;
+  checks: number;
+}
+
+/** Any node that gets this request responds, and it changes nothing. */
+const PROBE = requestFrame({ id: 0, opcode: OP_GET, flags: FLAG_PEEK | FLAG_NO_VALUE, key: '?' });
+const PROBE_INTERVAL_MS = 100;
+/** No write goes to another owner on an older verdict. */
+const VERDICT_MS = 1_000;
+/** After a long outage, the missed writes may need a repair, which must not stop all requests. */
+const MAX_DELIVERY_MS = 2_000;
+
+export class PeerHealth {
+  readonly #deps: PeerHealthDeps;
+  readonly #outages = new Map<string, Outage>();
+  readonly #missed = new Map<string, MissedWrites>();
+  /** The node's counts of missed writes that `#missed` reflects: in all, and by peer. */
+  #missedWrites = 0;
+  readonly #missedCounts = new Map<string, number>();
+
+  constructor(deps: PeerHealthDeps) {
+    this.#deps = deps;
+    deps.forwarder.onLinkChange = (member) => {
+      if (deps.forwarder.canReach(member)) this.#outages.delete(member.id);
+      else if (deps.view.isAlive(member.id)) this.#probe(member);
+      deps.onChange();
+    };
+  }
+
+  /** Whether a live peer is `up`. Unlike `stateOf`, it starts no check. */
+  isUp(member: Member): boolean {
+    this.#followMissedWrites();
+    const hasAllWrites = this.#missed.size === 0 || !this.#missed.has(member.id);
+    return hasAllWrites && this.#deps.forwarder.isResponsive(member);
+  }
+
+  stateOf(member: Member): PeerState {
+    const { view, forwarder } = this.#deps;
+    if (member.id === view.self) return 'up';
+    if (!view.isAlive(member.id)) return 'down';
+    if (forwarder.canReach(member)) {
+      if (this.#outages.size > 0) this.#outages.delete(member.id);
+      return forwarder.isResponsive(member) && !this.#lacksWrites(member) ? 'up' : 'doubtful';
+    }
+    const verdict = this.#probe(member);
+    return verdict === 'indirect' && this.#lacksWrites(member) ? 'doubtful' : verdict;
+  }
+
+  #outageOf({ id }: Member): Outage {
+    const { clock, progress } = this.#deps;
+    const outage = this.#outages.get(id) ?? {
+      clocksPassedMs: clock.monotonicMs() + progress.clockSpreadMs,
+      verdict: 'doubtful',
+      probedMs: Number.NEGATIVE_INFINITY,
+      isProbing: false,
+    };
+    this.#outages.set(id, outage);
+    return outage;
+  }
+
+  /** Asks another member to reach the peer, like an indirect ping in SWIM. */
+  #probe(member: Member): Outage['verdict'] {
+    const { clock, forwarder, onChange } = this.#deps;
+    const outage = this.#outageOf(member);
+    const nowMs = clock.monotonicMs();
+    if (outage.verdict === 'down' && nowMs - outage.probedMs > VERDICT_MS)
+      outage.verdict = 'doubtful';
+    if (nowMs - outage.probedMs >= PROBE_INTERVAL_MS && !outage.isProbing) {
+      const intermediary = intermediaryFor(this.#deps, member);
+      outage.probedMs = nowMs;
+      outage.isProbing = intermediary !== undefined;
+      if (intermediary === undefined) outage.verdict = 'down';
+      else {
+        const request = indirectRequest(member.id, PROBE);
+        forwarder.request(intermediary, request, nowMs + VERDICT_MS, (response) => {
+          const verdict = verdictOf(response?.status);
+          outage.isProbing = false;
+          if (verdict === outage.verdict) return;
+          outage.verdict = verdict;
+          onChange();
+        });
+      }
+    }
+    // A write at another owner has to win over the peer's last ones, which that owner may lack.
+    return outage.verdict === 'down' && nowMs < outage.clocksPassedMs ? 'doubtful' : outage.verdict;
+  }
+
+  /** Tells all threads that `executor` runs a write in place of its key's master. */
+  onMissedWrite(master: Member, executor: string): void {
+    const { progress } = this.#deps;
+    const row = progress.rowOf(master.id);
+    if (row !== undefined) progress.countMissedWrite(row, this.#bitOf(executor));
+  }
+
+  /** Members can share a bit, which only causes further checks. This node has no row. */
+  #bitOf(id: string): number {
+    return 1 << ((this.#deps.progress.rowOf(id) ?? -1) & 31);
+  }
+
+  #followMissedWrites(): void {
+    const { view, progress } = this.#deps;
+    const { missedWrites } = progress;
+    if (missedWrites === this.#missedWrites) return;
+    this.#missedWrites = missedWrites;
+    const ids = view.peerIds;
+    for (const id of ids) {
+      const row = progress.rowOf(id);
+      const missed = row === undefined ? undefined : progress.missedWritesOf(row);
+      if (missed === undefined || missed.count === (this.#missedCounts.get(id) ?? 0)) continue;
+      const isExecutor = (it: string): boolean =>
+        it !== id && (this.#bitOf(it) & missed.executors) !== 0;
+      this.#missedCounts.set(id, missed.count);
+      // This voids the checks that have begun, which do not cover the new writes.
+      this.#missed.set(id, {
+        executors: new Set([view.self, ...ids].filter(isExecutor)),
+        checks: 0,
+      });
+    }
+  }
+
+  /** Whether a peer that has returned may still lack writes that other owners took for it. */
+  #lacksWrites(member: Member): boolean {
+    const { view, clock } = this.#deps;
+    this.#followMissedWrites();
+    const missed = this.#missed.get(member.id);
+    if (missed === undefined) return false;
+    const nowMs = clock.monotonicMs();
+    missed.untilMs ??= nowMs + MAX_DELIVERY_MS;
+    const executors = [...missed.executors].flatMap((id) =>
+      view.isAlive(id) ? (view.memberOf(id) ?? []) : [],
+    );
+    if (executors.length === 0 || nowMs >= missed.untilMs) {
+      this.#missed.delete(member.id);
+      return false;
+    }
+    if (missed.checks === 0) for (const it of executors) this.#check(member, it, missed);
+    return true;
+  }
+
+  #check(member: Member, executor: Member, missed: MissedWrites): void {
+    const { view, readYourWrites, onChange } = this.#deps;
+    const deadlineMs = missed.untilMs as number;
+    const finish = (hasAll: boolean): void => {
+      missed.checks--;
+      if (hasAll) missed.executors.delete(executor.id);
+      if (missed.executors.size > 0 || this.#missed.get(member.id) !== missed) return;
+      this.#missed.delete(member.id);
+      onChange();
+    };
+    const confirm = (watermark: Watermark | undefined): void => {
+      if (watermark === undefined) finish(false);
+      else readYourWrites.findWitnesses([watermark], [member], deadlineMs, (it) => finish(!!it));
+    };
+    missed.checks++;
+    if (executor.id === view.self) confirm(readYourWrites.currentWatermark);
+    else readYourWrites.fetchWatermark(executor, deadlineMs, confirm);
+  }
+
+  /** A demoted member fetches what it has missed before it is restored. */
+  onTopology(): void {
+    const { view, progress } = this.#deps;
+    for (const id of view.peerIds) {
+      const row = progress.rowOf(id);
+      if (view.isInSync(id) || row === undefined) continue;
+      progress.forgetExecutors(row);
+      this.#missed.delete(id);
+    }
+    for (const byPeer of [this.#missed, this.#missedCounts, this.#outages])
+      for (const id of byPeer.keys()) if (!view.memberOf(id)) byPeer.delete(id);
+  }
+}
+
+/** See `handleIndirect` for the statuses with which an intermediary refuses. */
+function verdictOf(status: number | undefined): Outage['verdict'] {
+  if (status === STATUS.NO_MASTER) return 'down';
+  return status === undefined || status === STATUS.NOT_MASTER ? 'doubtful' : 'indirect';
+}

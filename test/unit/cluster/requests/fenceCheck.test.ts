@@ -1,0 +1,89 @@
+import { describe, expect, test } from 'vitest';
+import { encodeFence } from '../../../../src/cluster/replication/epochFence.js';
+import { ReplicationProgress } from '../../../../src/cluster/replication/replicationProgress.js';
+import { checkFence } from '../../../../src/cluster/requests/fenceCheck.js';
+import { Session } from '../../../../src/pipeline/sessions/session.js';
+import { ResponseReader } from '../../../../src/protocol/responseReader.js';
+import { STATUS } from '../../../../src/protocol/status.js';
+import { PEER } from '../../../../src/security/principal.js';
+import { NO_DIGEST, type Strategy, type Topology } from '../../../../src/topology/topology.js';
+import { ClusterView } from '../../../../src/topology/view.js';
+
+const ID = 7;
+const WRITES = Uint8Array.of(1, 2, 3);
+
+function topologyOf(strategy: Strategy): Topology {
+  const members = ['a', 'b'].map((id, n) => ({
+    id,
+    instanceId: '0'.repeat(16),
+    host: '127.0.0.1',
+    port: 7700 + n,
+    gossipPort: 7800 + n,
+    zone: '',
+    weight: 1,
+    demoted: false,
+  }));
+  return {
+    cluster: '1'.repeat(16),
+    name: 'test',
+    version: 5,
+    previousDigest: NO_DIGEST,
+    epoch: 3,
+    strategy,
+    partitioner: 'hash',
+    target: { members, replicas: 2, ranges: [] },
+  };
+}
+
+class Peer extends Session {
+  override deliver(): boolean {
+    return false;
+  }
+  override overflow(): void {}
+}
+
+/** Checks fenced writes from `a`. Returns the response statuses and the bytes left to execute. */
+function outcomeOf(
+  fence: number,
+  strategy: Strategy | undefined,
+  progress = ReplicationProgress.create(1),
+): [number[], number | undefined] {
+  const view = new ClusterView();
+  view.identify('b');
+  if (strategy !== undefined) view.setTopology(topologyOf(strategy));
+  const statuses: number[] = [];
+  const reader = new ResponseReader();
+  const deliver = (_: Session, responses: Uint8Array): void => {
+    reader.reset(responses);
+    while (reader.next()) {
+      expect(reader.id).toBe(ID);
+      statuses.push(reader.status);
+    }
+  };
+  const frame = Buffer.concat([encodeFence(ID, 'a', fence), WRITES]);
+  return [statuses, checkFence({ view, progress, deliver }, new Peer(PEER), frame)?.length];
+}
+
+describe('checkFence', () => {
+  test('multi-master: reports a later epoch but accepts the writes', () => {
+    for (const version of [3, 5, 6]) expect(outcomeOf(version, 'multi-master')).toEqual([[], 3]);
+    expect(outcomeOf(2, 'multi-master')).toEqual([[STATUS.VERSION_MISMATCH], 3]);
+  });
+
+  test('multi-master: flags writes from before an ownership change as late', () => {
+    const progress = ReplicationProgress.create(1);
+    outcomeOf(3, 'multi-master', progress);
+    expect(progress.takeLateWrites()).toBe(false);
+    outcomeOf(2, 'multi-master', progress);
+    expect([progress.takeLateWrites(), progress.takeLateWrites()]).toEqual([true, false]);
+  });
+
+  test('with primaries: rejects writes from a lower epoch', () => {
+    for (const epoch of [3, 4]) expect(outcomeOf(epoch, 'chain')).toEqual([[STATUS.OK], 3]);
+    expect(outcomeOf(2, 'chain')).toEqual([[STATUS.UNAVAILABLE], undefined]);
+  });
+
+  test('rejects everything while the topology is unknown', () => {
+    expect(outcomeOf(5, undefined)).toEqual([[STATUS.UNAVAILABLE], undefined]);
+  });
+});
