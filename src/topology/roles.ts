@@ -1,22 +1,38 @@
 /**
- * Which owners of a partition serve writes and reads under each replication strategy. Owners are in
- * placement order, with demoted owners last.
+ * The replication strategies, and the owners of a partition that serve writes and reads under each.
+ * Owners are in placement order, with demoted owners last.
  *
- *   multi-master      writes: any            reads: any
- *   primary-replica   writes: the first      reads: any in-sync owner
- *   chain             writes: the first      reads: the last in-sync owner
- *
- * A demoted owner was down, so its data may have diverged from its successors'. It is no master,
- * and with primaries has no role at all, until a topology change restores it.
+ * A strategy says where requests run and what a write waits for. Replication, failover and repair
+ * are the same under all of them.
  */
 import type { Member, Strategy } from './topology.js';
 
 /** The kind of access an owner serves. */
 export type Role = 'write' | 'read';
 
-/** Whether the strategy gives each partition a primary. */
+export interface StrategyRules {
+  /** Where a blind write may run. An edit always needs the master. */
+  readonly writes: 'anyOwner' | 'master';
+  /** Where a read may run. The *tail* is the last owner that is in sync. */
+  readonly reads: 'anyOwner' | 'inSync' | 'tail';
+  /** Whether a write waits as its consistency level says, or for all owners that are in sync. */
+  readonly acks: 'level' | 'allInSync';
+}
+
+const STRATEGY_RULES: Readonly<Record<Strategy, StrategyRules>> = {
+  'multi-master': { writes: 'anyOwner', reads: 'anyOwner', acks: 'level' },
+  'primary-replica': { writes: 'master', reads: 'inSync', acks: 'level' },
+  chain: { writes: 'master', reads: 'tail', acks: 'allInSync' },
+};
+
+/** Without a topology there is no strategy, and the default applies. */
+export function rulesOf(strategy: Strategy = 'multi-master'): StrategyRules {
+  return STRATEGY_RULES[strategy];
+}
+
+/** Whether only a key's master takes its writes. Such a master is also called its *primary*. */
 export function hasPrimaries(strategy: Strategy | undefined): boolean {
-  return strategy !== undefined && strategy !== 'multi-master';
+  return rulesOf(strategy).writes === 'master';
 }
 
 /** The owners that are not demoted, in order. */
@@ -37,8 +53,10 @@ export function ownersFor(
   strategy: Strategy,
   owners: readonly Member[],
 ): readonly Member[] {
-  if (strategy === 'multi-master') return owners;
+  const { writes, reads } = rulesOf(strategy);
+  const rule = role === 'write' ? writes : reads;
+  if (rule === 'anyOwner') return owners;
   const inSync = inSyncOwners(owners);
-  if (role === 'write') return inSync.slice(0, 1);
-  return strategy === 'chain' ? inSync.slice(-1) : inSync;
+  if (rule === 'master') return inSync.slice(0, 1);
+  return rule === 'tail' ? inSync.slice(-1) : inSync;
 }

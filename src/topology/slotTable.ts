@@ -8,7 +8,7 @@
 import { DATABASES, isInMask } from '../base/databases.js';
 import { slotOfDatabase } from '../base/slot.js';
 import { byOwners, placementOf } from './placement.js';
-import { lastInSync } from './roles.js';
+import { lastInSync, rulesOf } from './roles.js';
 import { clientAddressOf, durableDatabasesOf, membersOf, type Topology } from './topology.js';
 
 /** Property names are the JSON keys on the wire. */
@@ -45,7 +45,7 @@ interface TableRow<Start> {
 
 function databasesOf(topology: Topology): TableDatabase[] {
   const durable = durableDatabasesOf(topology);
-  const read = topology.strategy === 'chain' ? 'last' : 'any';
+  const read = rulesOf(topology.strategy).reads === 'tail' ? 'last' : 'any';
   return Array.from({ length: DATABASES }, (_, database) => ({
     read: isInMask(durable, database) ? 'first' : read,
     ...(isInMask(topology.target.unsharded ?? 0, database) && { slot: slotOfDatabase(database) }),

@@ -11,7 +11,7 @@ import { ownershipKey } from './change.js';
 import { type MasterState, masterAmong, NORMAL_STATE, RoleHistory } from './masters.js';
 import { partitionOf } from './partition.js';
 import { byOwners, distinctRuns, type Placement, placementOf } from './placement.js';
-import { hasPrimaries, inSyncOwners, ownersFor, type Role } from './roles.js';
+import { inSyncOwners, ownersFor, type Role, rulesOf, type StrategyRules } from './roles.js';
 import {
   durableDatabasesOf,
   type Layout,
@@ -124,6 +124,7 @@ export class ClusterView {
   #self = '';
   #instanceId = '';
   #topology: Topology | undefined;
+  #rules = rulesOf();
   #target: Owners | undefined;
   #previous: Owners | undefined;
   #down: ReadonlySet<string> = new Set();
@@ -286,9 +287,14 @@ export class ClusterView {
     return this.#aliveFirst(distinctMembers(this.groupsOf(key).flat()));
   }
 
-  /** Whether the replication strategy gives each partition a primary. */
+  /** The rules of the cluster's replication strategy. */
+  get rules(): StrategyRules {
+    return this.#rules;
+  }
+
+  /** Whether only a key's master takes its writes. */
   get hasPrimaries(): boolean {
-    return hasPrimaries(this.#topology?.strategy);
+    return this.#rules.writes === 'master';
   }
 
   /** Whether this node is a member of either layout, with the state that it was admitted with. */
@@ -587,6 +593,7 @@ export class ClusterView {
     if (this.#topology?.cluster !== cluster || this.#topology.version + 1 !== topology.version)
       this.#roles.reset();
     this.#topology = topology;
+    this.#rules = rulesOf(topology.strategy);
     this.#target = new Owners(target, topology, this.self);
     this.#previous = previous && new Owners(previous, topology, this.self);
     this.#durable = this.hasPeers ? durableDatabasesOf(topology) : 0;
