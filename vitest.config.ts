@@ -37,7 +37,7 @@ const ISOLATED = filesIn(
   'store/hugePages',
 );
 
-const PACKAGES = filesIn('test/e2e', 'client-package', 'npm-tarball', 'package', 'server-tarball');
+const PACKAGES = filesIn('test/e2e', 'clientPackage', 'npmTarball', 'package', 'serverTarball');
 const LEFT_OUT = hasAllVariants ? [] : filesIn('test', ...Object.keys(VARIANT_FILES));
 
 /** The files of these projects share a process, so that code is loaded and optimized once. */

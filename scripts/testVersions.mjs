@@ -18,10 +18,10 @@ import { findNode } from './findNode.mjs';
 const SUPPORTED = ['20', '22', '24', '26'];
 const SUITES = ['test/smoke/', 'test/e2e/http.test.ts'];
 const NIGHTLY_SUITES = [
-  'smoke/node-protocol',
-  'e2e/node-lifecycle',
+  'smoke/nodeProtocol',
+  'e2e/nodeLifecycle',
   'e2e/http',
-  'e2e/malformed-frames',
+  'e2e/malformedFrames',
 ];
 /** Their makers' npm packages, with the arguments that run a script. */
 const RUNTIMES = [

@@ -359,9 +359,7 @@ describe('help', () => {
     expect(stdout).toMatch(/^Persistence:\n {2}--data-dir /m);
     const help = stdout.replace(/\s+/g, ' ');
     expect(help).toContain('0 picks a free one (default: 7700) [ORLOP_PORT]');
-    expect(help).toContain(
-      'by default a quarter of memory-limit, at most 1gb [ORLOP_MEMORY]',
-    );
+    expect(help).toContain('by default a quarter of memory-limit, at most 1gb [ORLOP_MEMORY]');
   });
 
   it('suggests corrections for typos', async () => {

@@ -133,7 +133,7 @@ const EFFECTS: Partial<Record<SettingName, readonly [string, () => Promise<boole
         return (await getJson('/v1/stats')).log.syncs > before;
       }),
   ],
-  // With one copy, all levels behave alike. default-level.test.ts shows the effect on requests.
+  // With one copy, all levels behave alike. defaultLevel.test.ts shows the effect on requests.
   consistency: ['all', async () => [(await getJson('/cache/replication')).consistency === 'all']],
   'rebalance-threshold': [
     '25',

@@ -4,7 +4,7 @@ import { Worker } from 'node:worker_threads';
 import { expect, it, onTestFinished } from 'vitest';
 import { attachCache, createCache } from '../../src/embedded/index.js';
 
-const WORKER = new URL('../support/embedded-thread.mjs', import.meta.url);
+const WORKER = new URL('../support/embeddedThread.mjs', import.meta.url);
 
 it('one handle serves any number of threads, but only maxThreads at once', async () => {
   const cache = createCache({ memory: '16mb', maxThreads: 2 });

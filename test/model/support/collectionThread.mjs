@@ -1,5 +1,5 @@
 /**
- * A worker of `core-collections.test.ts` in `test/stress`. It changes members of its own in shared
+ * A worker of `coreCollections.test.ts` in `test/stress`. It changes members of its own in shared
  * collections, so it knows what each must be, and floods another database to keep cleaners busy.
  */
 import assert from 'node:assert/strict';

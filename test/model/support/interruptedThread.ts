@@ -1,5 +1,5 @@
 /**
- * A thread of `embedded-interruptions.test.ts`. It interrupts random calls on keys of its own, and
+ * A thread of `embeddedInterruptions.test.ts`. It interrupts random calls on keys of its own, and
  * compares every result with a model. A key has a set of possible values in the model: an
  * interrupted write adds its value, and the next call on the key must agree with one and decides.
  */

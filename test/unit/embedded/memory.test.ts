@@ -6,7 +6,7 @@ import { describe, expect, test } from 'vitest';
 import { attachCache, type CacheHandle, createCache } from '../../../src/embedded/index.js';
 import { ManualTimers } from '../../support/manualTimers.js';
 
-const WORKER = new URL('../../support/embedded-thread.mjs', import.meta.url);
+const WORKER = new URL('../../support/embeddedThread.mjs', import.meta.url);
 const OPTIONS = { memory: '16mb', maxThreads: 2, maxValue: '64kb' };
 
 setFlagsFromString('--expose-gc');

@@ -13,7 +13,7 @@ import { repeatUntilTimeout } from '../../support/interruptions.js';
 import { ManualTimers } from '../../support/manualTimers.js';
 import { byTier, variants } from '../../support/tier.js';
 
-const WORKER = new URL('../../support/embedded-thread.mjs', import.meta.url);
+const WORKER = new URL('../../support/embeddedThread.mjs', import.meta.url);
 
 const open: SharedCache[] = [];
 

@@ -1,4 +1,4 @@
-/** Limits of the engine that random input (`test/model/redis-fuzz.test.ts`) rarely reaches. */
+/** Limits of the engine that random input (`test/model/redisFuzz.test.ts`) rarely reaches. */
 import { afterEach, describe, expect, test } from 'vitest';
 import { TYPE_SET } from '../../../../src/protocol/wire.js';
 import { MODE, OUTCOME, W } from '../../../../src/redis/engine/workspace.js';

@@ -2,16 +2,16 @@
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { WebSocket } from 'ws';
-import { connect } from '../../../src/client/index.js';
-import { SOCKET_PATH, SUBPROTOCOL } from '../../../src/protocol/wire.js';
-import { RespClient } from '../../support/respClient.js';
-import { VARIANT } from '../../support/tier.js';
-import { fetchNodes } from '../support/cluster.js';
-import { hasMountNamespaces, withMemoryLimit } from '../support/mountNamespace.js';
-import { freePorts } from '../support/ports.js';
-import { frameOf, get, hello } from '../support/rawSocket.js';
-import type { TestServer } from '../support/server.js';
-import { startTemporaryServer } from '../support/temporaryServer.js';
+import { connect } from '../../src/client/index.js';
+import { SOCKET_PATH, SUBPROTOCOL } from '../../src/protocol/wire.js';
+import { RespClient } from '../support/respClient.js';
+import { VARIANT } from '../support/tier.js';
+import { fetchNodes } from './support/cluster.js';
+import { hasMountNamespaces, withMemoryLimit } from './support/mountNamespace.js';
+import { freePorts } from './support/ports.js';
+import { frameOf, get, hello } from './support/rawSocket.js';
+import type { TestServer } from './support/server.js';
+import { startTemporaryServer } from './support/temporaryServer.js';
 
 const MIB = 1024 * 1024;
 const LIMIT_MIB = 256;

@@ -5,7 +5,7 @@ import { replayLine, seed } from '../support/seed.js';
 import { byTier } from '../support/tier.js';
 import { Round, STORES, Totals } from './support/redisFuzz/round.js';
 
-const FILE = 'test/model/redis-fuzz.test.ts';
+const FILE = 'test/model/redisFuzz.test.ts';
 /** The length of a campaign; see `npm run test:fuzz`. */
 const CAMPAIGN_MS = 60_000 * Number(process.env.FUZZ_MINUTES ?? 0);
 const ROUNDS_MIN = STORES.length * byTier({ quick: 1, nightly: 30 });

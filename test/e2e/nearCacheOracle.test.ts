@@ -24,7 +24,7 @@ const CASES = byTier({
     [strategy, 'killed'],
   ]),
 });
-const REPLAY = replayLine('test/e2e/near-cache-oracle.test.ts');
+const REPLAY = replayLine('test/e2e/nearCacheOracle.test.ts');
 
 /** A reader's observations since its last report; `nearCacheReader.mjs` describes the fields. */
 interface Report {

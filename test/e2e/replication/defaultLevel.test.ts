@@ -3,14 +3,14 @@
  * succeed. test/sim/defaultLevel.test.ts has the behavior of each Redis command.
  */
 import { beforeAll, expect, it, onTestFinished } from 'vitest';
-import { connect } from '../../src/client/index.js';
-import { RespClient } from '../support/respClient.js';
-import { ADAPTERS } from './conformance/adapters.js';
-import { portOf } from './conformance/secureCluster.js';
-import { orlop } from './support/cli.js';
-import { RESP_PORT_FLAGS, respClusterPortOf } from './support/respPorts.js';
-import { RPC_PORT_FLAGS } from './support/server.js';
-import { TestCluster } from './support/testCluster.js';
+import { connect } from '../../../src/client/index.js';
+import { RespClient } from '../../support/respClient.js';
+import { ADAPTERS } from '../conformance/adapters.js';
+import { portOf } from '../conformance/secureCluster.js';
+import { orlop } from '../support/cli.js';
+import { RESP_PORT_FLAGS, respClusterPortOf } from '../support/respPorts.js';
+import { RPC_PORT_FLAGS } from '../support/server.js';
+import { TestCluster } from '../support/testCluster.js';
 
 const cluster = TestCluster.shared(
   (name) => [

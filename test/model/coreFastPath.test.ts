@@ -10,7 +10,7 @@ import { ALL_PERMISSIONS, type Rig } from '../support/rig.js';
 import { replayLine, seed } from '../support/seed.js';
 import { encodeFrame, FLAG, OP, type Request } from '../support/wire.js';
 
-const FILE = 'test/model/core-fast-path.test.ts';
+const FILE = 'test/model/coreFastPath.test.ts';
 const FRAMES = 600;
 const MAX_VALUE_BYTES = 1024;
 const KEY_LENGTHS = [3, 15, 16, 17, 32, 33, 255, 256];

@@ -16,7 +16,7 @@ const CASES = [
   { build: 'release', arenas: 3 },
   { build: 'release', arenas: 1 },
 ] as const;
-// test/stress/core-threads.test.ts covers the last case in CI.
+// test/stress/coreThreads.test.ts covers the last case in CI.
 const cases = CASES.slice(0, byTier({ quick: 2, nightly: 3 }));
 
 describe.each(cases)('threads on $arenas arenas ($build)', ({ build, arenas }) => {

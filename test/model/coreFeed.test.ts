@@ -12,7 +12,7 @@ import {
   WorkerGroup,
 } from './support/threads.js';
 
-const FILE = 'test/model/core-feed.test.ts';
+const FILE = 'test/model/coreFeed.test.ts';
 
 const key = fc.integer({ min: 0, max: 7 }).map((n) => `key ${n}`);
 const when = fc.oneof(fc.constant({}), fc.record({ ttlMs: fc.integer({ min: 1, max: 200 }) }));

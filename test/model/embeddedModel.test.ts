@@ -3,7 +3,7 @@ import { type Random, seededRandom } from '../../src/base/random.js';
 import { attachCache, type Cache, createCache } from '../../src/embedded/index.js';
 import { effort, replayLine, seed } from '../support/seed.js';
 
-const FILE = 'test/model/embedded-model.test.ts';
+const FILE = 'test/model/embeddedModel.test.ts';
 const KEYS = 400;
 const STEPS = 6000;
 const MIB = 1024 * 1024;

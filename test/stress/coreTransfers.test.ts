@@ -37,7 +37,7 @@ test.each([
         workerData: { ...data, index, seed: random.below(1e9) },
       });
       worker.on('error', (cause) => {
-        failure ??= new Error(replayLine('test/stress/core-transfers'), { cause });
+        failure ??= new Error(replayLine('test/stress/coreTransfers'), { cause });
       });
       workers.set(index, worker);
     };

@@ -1,19 +1,19 @@
 /** Hashes whose fields expire, in the log, the tier, backups, HTTP and a cluster. */
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import { connect as connectNative } from '../../../src/client/index.js';
-import { WrongTypeError } from '../../../src/protocol/errors.js';
-import type { KeyPage } from '../../../src/protocol/http/diagnostics.js';
-import { jsonElements } from '../../../src/protocol/packed.js';
-import { STATUS } from '../../../src/protocol/status.js';
-import { TYPE_EXPIRING_HASH } from '../../../src/protocol/wire.js';
-import { RespClient } from '../../support/respClient.js';
-import { useTempDir } from '../../support/tempDir.js';
-import { VARIANT, variants } from '../../support/tier.js';
-import { orlop } from '../support/cli.js';
-import { get, RawSocket } from '../support/rawSocket.js';
-import { startServer, type TestServer } from '../support/server.js';
-import { TestCluster } from '../support/testCluster.js';
+import { connect as connectNative } from '../../src/client/index.js';
+import { WrongTypeError } from '../../src/protocol/errors.js';
+import type { KeyPage } from '../../src/protocol/http/diagnostics.js';
+import { jsonElements } from '../../src/protocol/packed.js';
+import { STATUS } from '../../src/protocol/status.js';
+import { TYPE_EXPIRING_HASH } from '../../src/protocol/wire.js';
+import { RespClient } from '../support/respClient.js';
+import { useTempDir } from '../support/tempDir.js';
+import { VARIANT, variants } from '../support/tier.js';
+import { orlop } from './support/cli.js';
+import { get, RawSocket } from './support/rawSocket.js';
+import { startServer, type TestServer } from './support/server.js';
+import { TestCluster } from './support/testCluster.js';
 
 const RESP = ['--resp-port', '0'];
 const FAR_MS = 4_000_000_000_000;

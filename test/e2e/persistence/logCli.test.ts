@@ -1,11 +1,11 @@
 import { cpSync, existsSync, readFileSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeEach, describe, expect, it } from 'vitest';
-import { tempDir } from '../support/tempDir.js';
-import { goldenPath } from '../unit/formats/support/golden.js';
-import { GOLDEN_ITEMS, GOLDEN_KEY } from '../unit/persistence/support/goldenLogs.js';
-import { orlop } from './support/cli.js';
-import { keyFlags } from './support/keyFile.js';
+import { tempDir } from '../../support/tempDir.js';
+import { goldenPath } from '../../unit/formats/support/golden.js';
+import { GOLDEN_ITEMS, GOLDEN_KEY } from '../../unit/persistence/support/goldenLogs.js';
+import { orlop } from '../support/cli.js';
+import { keyFlags } from '../support/keyFile.js';
 
 let folder = '';
 beforeEach(() => {

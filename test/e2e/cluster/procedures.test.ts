@@ -1,6 +1,6 @@
 /**
  * The procedures of docs/operating/, one after the other, on clusters with cache keys,
- * strong keys and a held lock. bootstrap-expect.test.ts does the same for `--bootstrap-expect`.
+ * strong keys and a held lock. bootstrapExpect.test.ts does the same for `--bootstrap-expect`.
  */
 import { randomBytes } from 'node:crypto';
 import { readdirSync, renameSync, writeFileSync } from 'node:fs';

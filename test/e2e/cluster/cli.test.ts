@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { orlop } from './support/cli.js';
+import { orlop } from '../support/cli.js';
 
 describe('orlop cluster keyslot', () => {
   it('prints the slot of a key as Redis Cluster does', async () => {

@@ -25,7 +25,7 @@ import { freePort } from '../support/ports.js';
 import { RPC_PORT_FLAGS, type TestServer } from '../support/server.js';
 import { TestCluster } from '../support/testCluster.js';
 
-const FILE = 'test/e2e/durable/replaced-values.test.ts';
+const FILE = 'test/e2e/replication/replacedValues.test.ts';
 const HOST = '127.0.0.1';
 const SIZES = [3, 1];
 const FLAGS = [

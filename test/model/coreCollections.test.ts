@@ -14,7 +14,7 @@ function play(options: Omit<RunOptions, 'steps'>, steps = STEPS, draw = 0): Coll
   try {
     run.play();
   } catch (cause) {
-    throw new Error(replayLine('test/model/core-collections'), { cause });
+    throw new Error(replayLine('test/model/coreCollections'), { cause });
   }
   return run;
 }

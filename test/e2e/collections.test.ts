@@ -1,18 +1,18 @@
 /** Hashes, lists, sets, sorted sets and streams are items like any other. */
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import type { KeyPage } from '../../../src/protocol/http/diagnostics.js';
-import { kindOfKeyType } from '../../../src/protocol/keyTypes.js';
-import { jsonElements } from '../../../src/protocol/packed.js';
-import { STATUS } from '../../../src/protocol/status.js';
-import { FLAG_WITH_META } from '../../../src/protocol/wire.js';
-import { RespClient, type RespValue } from '../../support/respClient.js';
-import { useTempDir } from '../../support/tempDir.js';
-import { VARIANT } from '../../support/tier.js';
-import { orlop } from '../support/cli.js';
-import { get, RawSocket } from '../support/rawSocket.js';
-import { startServer, type TestServer } from '../support/server.js';
-import { TestCluster } from '../support/testCluster.js';
+import type { KeyPage } from '../../src/protocol/http/diagnostics.js';
+import { kindOfKeyType } from '../../src/protocol/keyTypes.js';
+import { jsonElements } from '../../src/protocol/packed.js';
+import { STATUS } from '../../src/protocol/status.js';
+import { FLAG_WITH_META } from '../../src/protocol/wire.js';
+import { RespClient, type RespValue } from '../support/respClient.js';
+import { useTempDir } from '../support/tempDir.js';
+import { VARIANT } from '../support/tier.js';
+import { orlop } from './support/cli.js';
+import { get, RawSocket } from './support/rawSocket.js';
+import { startServer, type TestServer } from './support/server.js';
+import { TestCluster } from './support/testCluster.js';
 
 const RESP = ['--resp-port', '0'];
 const EXPIRY_MS = Date.now() + 3_600_000;

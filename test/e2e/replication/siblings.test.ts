@@ -1,12 +1,12 @@
 /** Siblings on three node processes with two copies of each key, through the client and HTTP. */
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { type Client, connect } from '../../src/client/index.js';
-import { tempDir } from '../support/tempDir.js';
-import { waitFor } from '../support/waitFor.js';
-import { orlop } from './support/cli.js';
-import { NO_FAULTS } from './support/cluster.js';
-import { TestCluster } from './support/testCluster.js';
+import { type Client, connect } from '../../../src/client/index.js';
+import { tempDir } from '../../support/tempDir.js';
+import { waitFor } from '../../support/waitFor.js';
+import { orlop } from '../support/cli.js';
+import { NO_FAULTS } from '../support/cluster.js';
+import { TestCluster } from '../support/testCluster.js';
 
 const cluster = TestCluster.shared([...NO_FAULTS, '--replicas', '2']);
 let client: Client;

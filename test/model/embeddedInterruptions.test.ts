@@ -13,7 +13,7 @@ import type {
   InterruptedThreadReport,
 } from './support/interruptedThread.js';
 
-const FILE = 'test/model/embedded-interruptions.test.ts';
+const FILE = 'test/model/embeddedInterruptions.test.ts';
 const THREAD = new URL('../../dist/test/model/support/interruptedThread.js', import.meta.url);
 
 async function runThread(workerData: InterruptedThreadData): Promise<InterruptedThreadReport> {

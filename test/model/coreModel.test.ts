@@ -12,7 +12,7 @@ import { bytesOf, FLAG, OP, type Request, STATUS } from '../support/wire.js';
 import { Disk } from './support/disk.js';
 import { Oracle } from './support/oracle.js';
 
-const FILE = 'test/model/core-model.test.ts';
+const FILE = 'test/model/coreModel.test.ts';
 
 /** A generated request whose version is filled in when it runs. */
 interface RequestTemplate {

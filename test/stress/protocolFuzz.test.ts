@@ -20,7 +20,7 @@ test.each(['debug', 'release'] as const)(
       );
       expect(frames).toBeGreaterThan(20_000);
     } catch (error) {
-      throw new Error(replayLine('test/stress/protocol-fuzz.test.ts'), { cause: error });
+      throw new Error(replayLine('test/stress/protocolFuzz.test.ts'), { cause: error });
     }
   },
 );

@@ -29,7 +29,7 @@ test.each([
       return report as Record<'scored' | 'listed', number>;
     }),
   ).catch((cause) => {
-    throw new Error(replayLine('test/stress/core-collections'), { cause });
+    throw new Error(replayLine('test/stress/coreCollections'), { cause });
   });
   const countOf = (name: string) => describeKey(rig, storedKey(1, Buffer.from(name)))?.count;
   const total = (name: 'scored' | 'listed'): number =>

@@ -9,7 +9,7 @@ const CASES = [
   { build: 'release', publish: false },
 ] as const;
 
-// test/stress/core-deaths.test.ts covers the last case in CI.
+// test/stress/coreDeaths.test.ts covers the last case in CI.
 describe.each(CASES.slice(0, byTier({ quick: 2, nightly: 3 })))(
   'threads that die ($build, feed: $publish, arenas: $arenas)',
   (options) => {
