@@ -120,12 +120,12 @@ function createDirectStream(deps: StagesDeps, cluster: NonNullable<StagesDeps['c
 }
 
 /** Adds the stages that keep an answer from leaving before its write has. */
-function addHandOver(pipeline: Pipeline, deps: StagesDeps): void {
-  const { store, lane, log, cluster, maxPipelinedBytes: maxHeldBytes } = deps;
+function addHandOver(pipeline: Pipeline, deps: StagesDeps, stream?: DirectStream): void {
+  const { store, lane, log, maxPipelinedBytes: maxHeldBytes } = deps;
   if (!store.hasFeeds) return;
   const logSink = log && new LogSink(log.walState, deps.appender);
   // The peers come first, so that they work while this thread writes the log.
-  const sinks = [cluster && createDirectStream(deps, cluster), logSink].filter((sink) => !!sink);
+  const sinks = [stream, logSink].filter((sink) => !!sink);
   const feeds = store.openFeeds(lane.index);
   if (sinks.length > 0)
     pipeline.use((deliver) => new HandOver({ sinks, feeds, maxHeldBytes, deliver }));
@@ -152,8 +152,10 @@ export function buildPipeline(deps: StagesDeps): Pipeline {
   const onCostlyScan: StrongStageDeps['onCostlyScan'] = ({ principal }) =>
     pipeline.recordOverBudget(principal, 'scan');
   if (connect) pipeline.use(() => new StrongStage({ ...deps, connect, onCostlyScan }));
+  const stream = cluster && createDirectStream(deps, cluster);
   const acks =
     cluster &&
+    stream &&
     pipeline.use(
       (deliver) =>
         new WriteAcks({
@@ -166,10 +168,12 @@ export function buildPipeline(deps: StagesDeps): Pipeline {
             (_, arena) => lane.index * lane.arenaLanes.length + arena,
           ),
           heads: () => lane.arenaLanes.map(({ feedHead }) => feedHead),
+          stream,
+          handOver: () => pipeline.handOver(),
           deliver,
         }),
     );
-  addHandOver(pipeline, deps);
+  addHandOver(pipeline, deps, stream);
   if (cluster) pipeline.use((deliver) => new AckCollector(timers, deliver));
   if (cluster !== undefined && acks !== undefined) addRouting(pipeline, deps, cluster, acks);
   return pipeline;

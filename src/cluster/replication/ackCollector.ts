@@ -1,6 +1,7 @@
 /**
- * The pipeline stage that acknowledges a peer's direct stream (`directStream.ts`) seldom. No client
- * waits for those responses, and a message for each frame would double the cost of a write.
+ * The pipeline stage that acknowledges a peer's direct stream (`directStream.ts`) seldom, because a
+ * message for each frame would double the cost of a write. The fence of each frame says whether a
+ * client waits. After one that does, all responses leave at once, until the next that does not.
  */
 import type { Timer, Timers } from '../../base/timers.js';
 import type { Session } from '../../pipeline/sessions/session.js';
@@ -16,6 +17,7 @@ const MAX_REQUEST_BYTES = 256 * 1024;
 interface Collected {
   readonly responses: FrameWriter;
   requestBytes: number;
+  isHurried: boolean;
 }
 
 export class AckCollector implements Stage {
@@ -34,16 +36,23 @@ export class AckCollector implements Stage {
   }
 
   request(session: Session, frame: Uint8Array): Uint8Array {
-    if (!session.isPeer || !isUnhurried(frame)) return frame;
+    if (!session.isPeer) return frame;
+    const isHurried = !isUnhurried(frame);
     const collected = this.#sessions.get(session);
-    if (collected !== undefined) collected.requestBytes += frame.length;
-    else this.#sessions.set(session, { responses: new FrameWriter(), requestBytes: frame.length });
+    if (collected !== undefined) {
+      collected.isHurried = isHurried;
+      collected.requestBytes = isHurried ? 0 : collected.requestBytes + frame.length;
+      if (isHurried) this.#sendCollected(session, collected);
+    } else if (!isHurried) {
+      const responses = new FrameWriter();
+      this.#sessions.set(session, { responses, requestBytes: frame.length, isHurried });
+    }
     return frame;
   }
 
   response(session: Session, responses: Uint8Array, closeCode: number): boolean {
     const collected = session.isPeer ? this.#sessions.get(session) : undefined;
-    if (collected === undefined) return this.#deliver(session, responses, closeCode);
+    if (collected?.isHurried !== false) return this.#deliver(session, responses, closeCode);
     collected.responses.data(responses);
     if (closeCode !== 0 || collected.requestBytes >= MAX_REQUEST_BYTES)
       return this.#send(session, collected, closeCode);
@@ -53,9 +62,12 @@ export class AckCollector implements Stage {
 
   readonly #sendAll = (): void => {
     this.#timer = undefined;
-    for (const [session, collected] of this.#sessions)
-      if (collected.responses.at > 0 && this.#send(session, collected, 0)) session.pause();
+    for (const [session, collected] of this.#sessions) this.#sendCollected(session, collected);
   };
+
+  #sendCollected(session: Session, collected: Collected): void {
+    if (collected.responses.at > 0 && this.#send(session, collected, 0)) session.pause();
+  }
 
   #send(session: Session, collected: Collected, closeCode: number): boolean {
     const responses = collected.responses.frame();

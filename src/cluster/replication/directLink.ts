@@ -1,14 +1,19 @@
-/** One thread's connection to a peer for its own writes, and the frame that it is filling. */
+/**
+ * One thread's connection to a peer for its own writes: the frame that it is filling, and the
+ * responses that the peer owes.
+ */
 
 import type { Runtime } from '../../base/runtime.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
+import { FIRST_ERROR, STATUS } from '../../protocol/status.js';
 import { ID_AT } from '../../protocol/wire.js';
 import { STREAM_SUFFIX } from '../../security/principal.js';
 import type { Member } from '../../topology/topology.js';
 import type { ClusterView } from '../../topology/view.js';
 import type { PeerCredentials } from '../transport/peerCredentials.js';
 import { createWebSocketLink, type Link, type LinkFactory } from '../transport/peerLink.js';
+import { hurryFence } from './epochFence.js';
 import type { ReplicationProgress } from './replicationProgress.js';
 
 export interface DirectLinkDeps extends Pick<Runtime, 'timers' | 'random'> {
@@ -16,10 +21,23 @@ export interface DirectLinkDeps extends Pick<Runtime, 'timers' | 'random'> {
   readonly progress: Pick<ReplicationProgress, 'isBusy'>;
   readonly credentials: PeerCredentials;
   readonly makeLink?: LinkFactory | undefined;
-  readonly onResponses: (responses: ResponseReader) => void;
-  /** The responses that the peer still owed will not come. */
-  readonly onDown: () => void;
+  /** The peer has responded, and has applied all of those writes. */
+  readonly onApplied: () => void;
+  /** The peer has refused a write, or the responses that it owed will not come. */
+  readonly onFailure: () => void;
 }
+
+/** The writes that a thread sends at one time. */
+export interface Turn {
+  /** It rises by one with each turn. Its low bits are the id of the turn's requests. */
+  readonly number: number;
+  /** The start of its records in each feed. */
+  readonly start: readonly number[];
+  /** Whether a client's answer waits for the responses. */
+  readonly isAwaited: boolean;
+}
+
+export const idOf = ({ number }: Turn): number => number % 2 ** 30;
 
 /** A frame is sent once it has this size. */
 export const DIRECT_FRAME_BYTES = 256 * 1024;
@@ -33,6 +51,13 @@ export class DirectLink {
   readonly frame = new FrameWriter();
   /** The writes in `frame`, behind its fence. */
   count = 0;
+  /** The feed positions below which only the fan-out knows whether the peer has a write. */
+  gap: readonly number[] | undefined;
+  /** The turns with responses due, oldest first. */
+  #owed: { readonly turn: Turn; responses: number }[] = [];
+  /** The last turn whose responses the peer was asked to send at once. */
+  #hurriedTurn = -1;
+  readonly #deps: DirectLinkDeps;
   readonly #keptBytes: number;
   readonly #link: Link;
   #send: ((frame: Uint8Array) => void) | undefined;
@@ -42,6 +67,7 @@ export class DirectLink {
     const { view, progress, makeLink = createWebSocketLink } = deps;
     const { id, host, port } = member;
     this.member = member;
+    this.#deps = deps;
     this.#keptBytes = KEPT_BYTES / Math.max(4, view.peers.length);
     this.#link = makeLink({
       ...deps,
@@ -54,10 +80,12 @@ export class DirectLink {
         this.#send = send;
         this.#maxFrameBytes = maxFrameBytes;
       },
+      onResponses: (responses) => this.#onResponses(responses),
       onDown: () => {
         const wasUp = this.#send !== undefined;
         this.#send = undefined;
-        if (wasUp) deps.onDown();
+        this.#owed = [];
+        if (wasUp) deps.onFailure();
       },
     });
     this.#link.start();
@@ -71,23 +99,74 @@ export class DirectLink {
     return (this.#link.unsentBytes ?? 0) > UNSENT_FACTOR * this.#keptBytes;
   }
 
-  /** Starts a frame if there is none. The requests that follow must have this `id`. */
-  begin(fence: Uint8Array, id: number): FrameWriter {
+  /** The oldest turn that the peer has not answered completely. */
+  get oldestOwed(): Turn | undefined {
+    return this.#owed[0]?.turn;
+  }
+
+  /** Whether the peer may be holding responses back (`ackCollector.ts`). */
+  get needsHurrying(): boolean {
+    return (this.#owed.at(-1)?.turn.number ?? -1) > this.#hurriedTurn;
+  }
+
+  /** Starts a frame if there is none. The requests that follow must have the turn's id. */
+  open(fence: Uint8Array, turn: Turn): FrameWriter {
     const { frame } = this;
-    if (this.count++ > 0) return frame;
+    if (frame.at > 0) return frame;
     frame.data(fence);
-    frame.view.setUint32(ID_AT, id, true);
+    frame.view.setUint32(ID_AT, idOf(turn), true);
+    if (turn.isAwaited) this.#hurriedTurn = turn.number;
+    // An unhurried frame would make the peer hold back the responses to the earlier ones too.
+    if (turn.isAwaited || (this.oldestOwed ?? turn).number <= this.#hurriedTurn)
+      hurryFence(frame.bytes);
     return frame;
   }
 
   /** Sends the frame, or drops it and returns false if the peer could not take it. */
-  send(): boolean {
+  send(turn: Turn): boolean {
     const { frame } = this;
     const send = frame.at > this.#maxFrameBytes ? undefined : this.#send;
+    const responses = this.count + Number(this.#deps.view.hasPrimaries);
+    if (send !== undefined && responses > 0) {
+      const last = this.#owed.at(-1);
+      if (last?.turn === turn) last.responses += responses;
+      else this.#owed.push({ turn, responses });
+    }
     send?.(frame.frame());
     frame.clear(this.#keptBytes);
     this.count = 0;
     return send !== undefined;
+  }
+
+  #onResponses(responses: ResponseReader): void {
+    const owed = this.#owed;
+    let isApplied = true;
+    let index = 0;
+    while (responses.next()) {
+      const { id, status } = responses;
+      isApplied &&= status < FIRST_ERROR && status !== STATUS.BEHIND;
+      // VERSION_MISMATCH is an extra response, to the fence: the peer knows other owners.
+      if (status === STATUS.VERSION_MISMATCH) isApplied = false;
+      else {
+        index = this.#indexOf(id, index);
+        const entry = owed[index];
+        if (entry !== undefined) entry.responses--;
+      }
+    }
+    const open = owed.findIndex((it) => it.responses > 0);
+    owed.splice(0, open < 0 ? owed.length : open);
+    if (isApplied) this.#deps.onApplied();
+    else this.#deps.onFailure();
+  }
+
+  /** Finds a turn among those that are owed. Responses mostly come in order, so it starts near. */
+  #indexOf(id: number, near: number): number {
+    const owed = this.#owed;
+    for (let n = 0; n < owed.length; n++) {
+      const index = (near + n) % owed.length;
+      if (idOf((owed[index] as (typeof owed)[number]).turn) === id) return index;
+    }
+    return owed.length;
   }
 
   stop(): void {

@@ -11,18 +11,26 @@
  * queues, retries and hints, so this class keeps no copy and repeats nothing. After any trouble it
  * *leaves* the records so far to the fan-out, and confirms no later one until that has taken them.
  * A merge may arrive any number of times, so sending one twice does no harm.
+ *
+ * A write at `quorum` or `all` takes the same way, and its thread counts the responses itself.
  */
 
 import type { Clock } from '../../base/clock.js';
 import { databaseOf, isInMask } from '../../base/databases.js';
+import { ignore } from '../../base/ignore.js';
 import type { Timers } from '../../base/timers.js';
 import type { Confirm } from '../../pipeline/stage.js';
 import type { WriteSink } from '../../pipeline/stages/handOver.js';
-import type { ResponseReader } from '../../protocol/responseReader.js';
-import { FIRST_ERROR, STATUS } from '../../protocol/status.js';
+import { STATUS } from '../../protocol/status.js';
 import type { FeedReader } from '../../store/feedReader.js';
 import type { ClusterView } from '../../topology/view.js';
-import { DIRECT_FRAME_BYTES, DirectLink, type DirectLinkDeps } from './directLink.js';
+import {
+  DIRECT_FRAME_BYTES,
+  DirectLink,
+  type DirectLinkDeps,
+  idOf,
+  type Turn,
+} from './directLink.js';
 import { unhurriedFenceOf } from './epochFence.js';
 import { hasReached } from './feedShares.js';
 import { OwnerRoutes } from './ownerRoutes.js';
@@ -30,7 +38,7 @@ import { ProgressPoller } from './progressPoller.js';
 import { encodeReplicatedWrite } from './replicatedWrite.js';
 import type { ReplicationProgress } from './replicationProgress.js';
 
-export type DirectLinks = Omit<DirectLinkDeps, 'view' | 'progress' | 'onResponses' | 'onDown'>;
+export type DirectLinks = Omit<DirectLinkDeps, 'view' | 'progress' | 'onApplied' | 'onFailure'>;
 
 export interface DirectStreamDeps {
   readonly view: ClusterView;
@@ -53,33 +61,26 @@ export interface DirectOptions {
   readonly hasOtherWriters: boolean;
 }
 
-/** The writes of one `flush`. */
-interface Turn {
-  readonly id: number;
-  /** The end of its records in each feed. */
-  readonly positions: readonly number[];
-  responsesDue: number;
-}
-
 /** A larger record would make every thread's buffers as large. */
 const MAX_RECORD_BYTES = 4 * DIRECT_FRAME_BYTES;
-const ID_MASK = 2 ** 30 - 1;
 
 export class DirectStream implements WriteSink {
+  /** Called when `hasApplied` may have changed. */
+  onApplied: () => void = ignore;
   readonly #deps: DirectStreamDeps;
   readonly #links = new Map<string, DirectLink>();
   readonly #routes: OwnerRoutes<readonly DirectLink[]>;
-  /** Unconfirmed and oldest first, with consecutive ids. */
-  #turns: Turn[] = [];
-  #nextId = 0;
+  #turns = 0;
+  /** The turns before this one are confirmed, or left to the fan-out. */
+  #firstOpenTurn = 0;
+  #isAwaited = false;
   #fence: { readonly version: number; readonly bytes: Uint8Array } | undefined;
   /** The positions that were last left to the fan-out, until it has taken them. */
   #left: readonly number[] | undefined;
   readonly #poller: ProgressPoller;
   readonly #waiters: { readonly positions: readonly number[]; readonly done: Confirm }[] = [];
-  /** The state of the current turn: responses to expect, and the cause of a failure. */
-  #responsesDue = 0;
-  #lacksOwner = false;
+  /** The owners that the current turn has passed over. */
+  readonly #missed = new Set<DirectLink>();
   #needsFanOut = false;
 
   constructor(deps: DirectStreamDeps) {
@@ -94,8 +95,9 @@ export class DirectStream implements WriteSink {
     const { view } = this.#deps;
     this.#routes.clear();
     this.#fence = undefined;
-    // These turns were routed by the previous topology.
-    if (this.#turns.length > 0) this.#giveUp();
+    // The writes so far were routed by the previous topology.
+    if (this.#oldestOwed() !== undefined) this.#giveUp();
+    else this.#markGaps();
     for (const [id, link] of this.#links) {
       const member = view.memberOf(id);
       if (member?.host === link.member.host && member.port === link.member.port) continue;
@@ -108,13 +110,16 @@ export class DirectStream implements WriteSink {
   #linksTo(ids: readonly string[]): readonly DirectLink[] {
     const { view, progress, direct } = this.#deps;
     if (direct === undefined) return [];
-    const onResponses = (responses: ResponseReader): void => this.#onResponses(responses);
-    const onDown = (): void => this.#giveUp();
-    const deps = { ...direct.links, view, progress, onResponses, onDown };
+    const onApplied = (): void => {
+      this.#confirm();
+      this.onApplied();
+    };
+    const deps = { ...direct.links, view, progress, onApplied, onFailure: () => this.#giveUp() };
     return view.peers
       .filter(({ id }) => ids.includes(id))
       .map((member) => {
         const link = this.#links.get(member.id) ?? new DirectLink(deps, member);
+        if (!this.#links.has(member.id)) link.gap = this.#positions();
         this.#links.set(member.id, link);
         return link;
       });
@@ -128,34 +133,95 @@ export class DirectStream implements WriteSink {
       this.#giveUp();
       return true;
     }
-    this.#responsesDue = 0;
-    this.#lacksOwner = this.#needsFanOut = false;
+    this.#needsFanOut = false;
+    this.#skipReleased();
+    const turn = this.#beginTurn();
     const nowMs = this.#deps.clock.nowMs();
-    for (let n = 0; n < feeds.length; n++) this.#read(n, nowMs);
-    for (const link of this.#links.values()) if (link.count > 0) this.#send(link);
-    const positions = feeds.map(({ position }) => position);
-    if (this.#needsFanOut) return this.#awaitFanOut(positions, done);
-    if (this.#lacksOwner) {
+    for (const feed of feeds) this.#read(feed, turn, nowMs);
+    for (const link of this.#links.values()) if (link.count > 0) this.#send(link, turn);
+    const lacksOwner = this.#missed.size > 0;
+    if (lacksOwner) {
+      this.#markGaps(this.#missed);
+      this.#missed.clear();
+    }
+    if (this.#needsFanOut) return this.#awaitFanOut(this.#positions(), done);
+    if (lacksOwner) {
       this.#leave();
       progress.wakeIfAsleep();
       return true;
     }
-    this.#turns.push({ id: this.#nextId, positions, responsesDue: this.#responsesDue });
-    this.#nextId = (this.#nextId + 1) & ID_MASK;
-    if (this.#responsesDue === 0) this.#confirm();
+    if (this.#oldestOwed() === undefined) this.#confirm();
     if (progress.shares.readsAll) progress.wakeIfAsleep();
     return true;
   }
 
-  #read(index: number, nowMs: number): void {
-    const { feeds, view, progress, firstFeedIndex } = this.#deps;
-    const feed = feeds[index] as FeedReader;
-    // The fan-out frees records just before it sends them.
-    if (
-      feed.skipReleased() &&
-      !hasReached(progress.shares.takenOf(firstFeedIndex + index), feed.position)
-    )
-      this.#needsFanOut = true;
+  /**
+   * Runs `handOver`, which flushes this stream, and has the owners respond at once to all writes so
+   * far, because a client waits for those responses. Returns the argument for `hasApplied`.
+   */
+  hurry(handOver: () => void): number {
+    this.#isAwaited = true;
+    handOver();
+    // The hand-over ignores records for which no answer at level `one` waits.
+    if (this.#deps.feeds.some(({ position, head }) => position !== head)) this.flush(ignore);
+    for (const link of this.#links.values()) {
+      if (!link.needsHurrying) continue;
+      // These writes had left before, so a fence without writes carries the request.
+      const turn = this.#beginTurn();
+      link.open(this.#currentFence(), turn);
+      link.send(turn);
+    }
+    this.#isAwaited = false;
+    return this.#turns;
+  }
+
+  /** Whether this stream alone can show that an owner has the writes so far. */
+  reaches(id: string): boolean {
+    const link = this.#links.get(id);
+    return link !== undefined && this.#deps.progress.shares.isOpen && !this.#hasGap(link);
+  }
+
+  /**
+   * Whether an owner has applied the writes before a turn. This does not cover those that the
+   * fan-out has dropped, so the caller checks the stream's generation too.
+   */
+  hasApplied(id: string, turn: number): boolean {
+    return (this.#links.get(id)?.oldestOwed?.number ?? turn) >= turn && this.reaches(id);
+  }
+
+  #hasGap(link: DirectLink): boolean {
+    if (link.gap === undefined) return false;
+    const { progress, firstFeedIndex } = this.#deps;
+    const row = progress.rowOf(link.member.id);
+    if (row === undefined) return true;
+    if (!link.gap.every((it, n) => progress.hasApplied(row, firstFeedIndex + n, it))) return true;
+    link.gap = undefined;
+    return false;
+  }
+
+  #positions(): number[] {
+    return this.#deps.feeds.map(({ position }) => position);
+  }
+
+  #beginTurn(): Turn {
+    return { number: this.#turns++, start: this.#positions(), isAwaited: this.#isAwaited };
+  }
+
+  /** Passes the records that the fan-out has read before this thread came to them. */
+  #skipReleased(): void {
+    const { feeds, progress, firstFeedIndex } = this.#deps;
+    let hasSkipped = false;
+    for (const [n, feed] of feeds.entries()) {
+      if (!feed.skipReleased()) continue;
+      hasSkipped = true;
+      // The fan-out frees records just before it sends them.
+      this.#needsFanOut ||= !hasReached(progress.shares.takenOf(firstFeedIndex + n), feed.position);
+    }
+    if (hasSkipped) this.#markGaps();
+  }
+
+  #read(feed: FeedReader, turn: Turn, nowMs: number): void {
+    const { view } = this.#deps;
     const { durable } = view;
     while (feed.next()) {
       if (feed.fromPeer) continue;
@@ -165,7 +231,7 @@ export class DirectStream implements WriteSink {
       }
       if (durable !== 0 && isInMask(durable, databaseOf(feed.memory, feed.keyAt, feed.valueAt)))
         continue;
-      for (const link of this.#routes.of(feed)) this.#put(link, feed, nowMs);
+      for (const link of this.#routes.of(feed)) this.#put(link, feed, turn, nowMs);
     }
   }
 
@@ -176,20 +242,17 @@ export class DirectStream implements WriteSink {
     return kind !== 'edit' || isRenewal || isOrdered;
   }
 
-  #put(link: DirectLink, feed: FeedReader, nowMs: number): void {
-    if (!link.isUp) {
+  #put(link: DirectLink, feed: FeedReader, turn: Turn, nowMs: number): void {
+    if (!link.isUp || (link.count === 0 && link.isSlow)) {
       // If the fan-out has a connection, it can still send the write before its answer.
-      if (this.#deps.progress.canAcknowledge(link.member.id)) this.#needsFanOut = true;
-      else this.#lacksOwner = true;
+      this.#needsFanOut ||= !link.isUp && this.#deps.progress.canAcknowledge(link.member.id);
+      this.#missed.add(link);
       return;
     }
-    if (link.count === 0 && link.isSlow) {
-      this.#lacksOwner = true;
-      return;
-    }
-    const frame = link.begin(this.#currentFence(), this.#nextId);
-    encodeReplicatedWrite(frame, this.#nextId, feed, nowMs);
-    if (frame.at >= DIRECT_FRAME_BYTES) this.#send(link);
+    const frame = link.open(this.#currentFence(), turn);
+    encodeReplicatedWrite(frame, idOf(turn), feed, nowMs);
+    link.count++;
+    if (frame.at >= DIRECT_FRAME_BYTES) this.#send(link, turn);
   }
 
   #currentFence(): Uint8Array {
@@ -200,30 +263,35 @@ export class DirectStream implements WriteSink {
     return this.#fence.bytes;
   }
 
-  #send(link: DirectLink): void {
-    this.#responsesDue += link.count + Number(this.#deps.view.hasPrimaries);
-    if (!link.send()) this.#lacksOwner = true;
+  #send(link: DirectLink, turn: Turn): void {
+    if (!link.send(turn)) this.#missed.add(link);
   }
 
-  #onResponses(responses: ResponseReader): void {
-    while (responses.next()) {
-      const turns = this.#turns;
-      const turn = turns[(responses.id - (turns[0]?.id ?? 0)) & ID_MASK];
-      if (turn === undefined) continue;
-      if (isApplied(responses.status)) turn.responsesDue--;
-      else this.#giveUp();
-    }
-    this.#confirm();
+  /** Notes that these owners may lack records that this thread has read. */
+  #markGaps(links: Iterable<DirectLink> = this.#links.values()): void {
+    const positions = this.#positions();
+    for (const link of links) link.gap = positions;
+  }
+
+  #oldestOwed(): Turn | undefined {
+    let oldest: Turn | undefined;
+    for (const { oldestOwed } of this.#links.values())
+      if (oldestOwed && (oldest === undefined || oldestOwed.number < oldest.number))
+        oldest = oldestOwed;
+    return oldest;
   }
 
   #confirm(): void {
     const { view, progress, firstFeedIndex } = this.#deps;
-    const turns = this.#turns;
-    const open = turns.findIndex(({ responsesDue }) => responsesDue > 0);
-    const last = turns.splice(0, open < 0 ? turns.length : open).at(-1);
-    if (this.#left !== undefined && this.#isTaken(this.#left)) this.#left = undefined;
-    if (last === undefined || this.#left !== undefined) return;
-    for (const [n, position] of last.positions.entries())
+    // A gap that stayed would seem to be new once the positions have wrapped.
+    for (const link of this.#links.values()) this.#hasGap(link);
+    if (this.#left !== undefined && !this.#isTaken(this.#left)) return;
+    this.#left = undefined;
+    const oldest = this.#oldestOwed();
+    const firstOpenTurn = oldest?.number ?? this.#turns;
+    if (firstOpenTurn <= this.#firstOpenTurn) return;
+    this.#firstOpenTurn = firstOpenTurn;
+    for (const [n, position] of (oldest?.start ?? this.#positions()).entries())
       progress.shares.confirm(firstFeedIndex + n, position, view.topology?.version ?? 0);
   }
 
@@ -235,16 +303,15 @@ export class DirectStream implements WriteSink {
 
   /** Makes the fan-out responsible for every record that this thread has read. */
   #leave(): void {
-    const { progress, feeds, firstFeedIndex } = this.#deps;
-    this.#turns = [];
-    // The responses to a turn that was not completed must not count for the next.
-    this.#nextId = (this.#nextId + 1) & ID_MASK;
-    this.#left = feeds.map(({ position }) => position);
+    const { progress, firstFeedIndex } = this.#deps;
+    this.#firstOpenTurn = this.#turns;
+    this.#left = this.#positions();
     for (const [n, position] of this.#left.entries())
       progress.shares.leave(firstFeedIndex + n, position);
   }
 
   #giveUp(): void {
+    this.#markGaps();
     this.#leave();
     this.#deps.progress.wakeReplicator();
   }
@@ -270,9 +337,4 @@ export class DirectStream implements WriteSink {
     this.#poller.stop();
     for (const link of this.#links.values()) link.stop();
   }
-}
-
-/** VERSION_MISMATCH answers the fence: the peer knows a later topology, with other owners. */
-function isApplied(status: number): boolean {
-  return status < FIRST_ERROR && status !== STATUS.BEHIND && status !== STATUS.VERSION_MISMATCH;
 }

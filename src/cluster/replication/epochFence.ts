@@ -62,6 +62,11 @@ export function unhurriedFenceOf(view: ClusterView, topologyVersion: number): Ui
   return fence;
 }
 
+/** Makes the unhurried fence at the start of `frame` an ordinary one. */
+export function hurryFence(frame: Uint8Array): void {
+  frame[REQUEST_ENCODING_AT] = 0;
+}
+
 export function isUnhurried(frame: Uint8Array): boolean {
   return frame[REQUEST_OPCODE_AT] === OP_FENCE && frame[REQUEST_ENCODING_AT] === UNHURRIED;
 }

@@ -106,8 +106,9 @@ test('a stopped thread no longer polls for replica acknowledgements', () => {
   const generations = progress.generations();
   const view = { self: 'a', topology: undefined };
   const deps = { progress, view, feedIndexes: [0], heads: () => [1], clock: timers, timers };
+  const stream = { hurry: () => 0, reaches: () => false, hasApplied: () => false, onApplied() {} };
   const acks = thread.pipeline.use(
-    (deliver) => new WriteAcks({ ...deps, maxHeldBytes: 1000, deliver }),
+    (deliver) => new WriteAcks({ ...deps, stream, handOver() {}, maxHeldBytes: 1000, deliver }),
   );
   const write = { id: 1, key: Buffer.from('k'), keyHash: 0, deadlineMs: untilMs };
   if (client) acks.expect(client, write, { owners: () => [['b']], level: 'one', generations });

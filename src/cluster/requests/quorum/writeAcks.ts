@@ -1,8 +1,8 @@
 /**
  * The pipeline stage that holds a write's response until as many owners have the write as its
  * consistency level requires. An owner has it once it has applied this lane's feeds up to the
- * positions they had after the write. A session's held responses stay in order; its other responses
- * are delivered at once.
+ * positions they had after the write. The thread's own stream normally shows that, and otherwise
+ * the main thread's. A session's held responses stay in order; its others are delivered at once.
  *
  *   execute ─▶ response to a write with a level? ──no─────────────────────▶ next stage
  *                      │ yes                                                 ▲
@@ -34,6 +34,7 @@ import { FIRST_ERROR, STATUS } from '../../../protocol/status.js';
 import { ID_AT, RESPONSE_STATUS_AT, SIZE_AT } from '../../../protocol/wire.js';
 import type { ClusterView } from '../../../topology/view.js';
 import { isLevelMet, type OwnerGroups } from '../../replication/consistencyLevel.js';
+import type { DirectStream } from '../../replication/directStream.js';
 import type { NodeContext } from '../../replication/nodeContext.js';
 import { ProgressPoller } from '../../replication/progressPoller.js';
 import { CopyPacer } from '../copyPacer.js';
@@ -68,6 +69,9 @@ export interface WriteAcksDeps extends Pick<NodeContext, 'clock' | 'timers' | 'p
   /** The indexes of this lane's feeds, and their current end positions. */
   readonly feedIndexes: readonly number[];
   readonly heads: () => readonly number[];
+  readonly stream: Pick<DirectStream, 'hurry' | 'reaches' | 'hasApplied' | 'onApplied'>;
+  /** See `Pipeline.handOver`. */
+  readonly handOver: () => void;
   readonly maxHeldBytes: number;
   readonly deliver: Deliver;
 }
@@ -85,6 +89,8 @@ interface HeldForAcks extends Held {
   /** The writes among the responses. */
   readonly writes: readonly Expectation[];
   readonly heads: readonly number[];
+  /** The first turn of the thread's stream after the writes. */
+  readonly endTurn: number;
   /** The first round that began after the writes. */
   readonly endRound: number;
   readonly deadlineMs: number;
@@ -115,6 +121,7 @@ export class WriteAcks implements Stage {
       return !this.idle;
     };
     this.#poller = new ProgressPoller({ ...deps, poll });
+    deps.stream.onApplied = () => this.#release();
     this.#pacer = new CopyPacer(deps);
     this.#requestCut = coalesceBurst(deps, () => deps.progress.wakeReplicator(true));
   }
@@ -192,17 +199,37 @@ export class WriteAcks implements Stage {
       isUniform: writes.every((write) => hasSameCondition(write, writes[0] ?? write)),
       heads: this.#deps.heads(),
       endRound: this.#deps.progress.round + 1,
+      // This comes after the round is read, or the round that it starts would not count.
+      endTurn: this.#requestAcks(writes),
       deadlineMs: this.#deadlineOf(writes),
     });
-    // A durable write needs a cut after its response, however recently the replicator was woken.
-    const isDurable = ({ condition }: Expectation): boolean => condition.firstRound !== undefined;
-    const isOnlyDurable = writes.length > 0 && writes.every(isDurable);
-    if (!this.#hasWokenReplicator && !isOnlyDurable) this.#deps.progress.wakeReplicator();
-    else if (writes.some(isDurable)) this.#requestCut();
-    this.#hasWokenReplicator ||= !isOnlyDurable;
     this.#poller.start();
     const isBackpressured = immediate !== undefined && this.#deps.deliver(session, immediate, 0);
     return isBackpressured || this.#held.isOverLimit(session);
+  }
+
+  /**
+   * Has the writes sent now, and wakes the main thread only for those that need it. Returns their
+   * `endTurn`.
+   */
+  #requestAcks(writes: readonly Expectation[]): number {
+    const { stream, handOver, view, progress } = this.#deps;
+    const isStreamed = (id: string): boolean => id === view.self || stream.reaches(id);
+    let previous: Expectation | undefined;
+    let endTurn: number | undefined;
+    for (const write of writes) {
+      if (previous !== undefined && hasSameCondition(write, previous)) continue;
+      previous = write;
+      const { firstRound, owners, level } = write.condition;
+      if (firstRound !== undefined) this.#requestCut();
+      else {
+        endTurn ??= stream.hurry(handOver);
+        if (this.#hasWokenReplicator || isLevelMet(owners(), level, isStreamed)) continue;
+        this.#hasWokenReplicator = true;
+        progress.wakeReplicator();
+      }
+    }
+    return endTurn ?? 0;
   }
 
   /** A long call uses up the time of its own request, and of those that have waited for it. */
@@ -214,6 +241,7 @@ export class WriteAcks implements Stage {
   }
 
   #release(): void {
+    if (this.idle) return;
     const nowMs = this.#deps.clock.monotonicMs();
     this.#held.release((entry) => {
       const [first] = entry.writes;
@@ -251,7 +279,8 @@ export class WriteAcks implements Stage {
     return unmet;
   }
 
-  #verdictOf({ condition }: Expectation, { heads, endRound }: HeldForAcks): StreamVerdict {
+  #verdictOf({ condition }: Expectation, entry: HeldForAcks): StreamVerdict {
+    const { endRound } = entry;
     const { owners, level, generations, firstRound, retry } = condition;
     if (firstRound !== undefined) {
       const verdict = this.#deps.progress.durable.verdictOn(firstRound, endRound);
@@ -261,7 +290,7 @@ export class WriteAcks implements Stage {
     if (retry !== undefined && this.#deps.view.topology?.version !== retry.topologyVersion)
       return 'lost';
     const groups = owners();
-    if (isLevelMet(groups, level, (id) => this.#has(id, heads, generations))) return 'met';
+    if (isLevelMet(groups, level, (id) => this.#has(id, entry, generations))) return 'met';
     const mayAcknowledge = (id: string): boolean =>
       this.#mayHave(id, generations) && !(retry && this.#deps.progress.isCopyingTo(id));
     return isLevelMet(groups, level, mayAcknowledge) ? 'pending' : 'lost';
@@ -273,14 +302,16 @@ export class WriteAcks implements Stage {
     return id === view.self || (row !== undefined && progress.ackedRound(row) >= round);
   }
 
-  #has(id: string, heads: readonly number[], generations: ReadonlyMap<string, number>): boolean {
-    const { progress, view, feedIndexes } = this.#deps;
+  #has(id: string, entry: HeldForAcks, generations: ReadonlyMap<string, number>): boolean {
+    const { heads, endTurn } = entry;
+    const { progress, view, feedIndexes, stream } = this.#deps;
     if (id === view.self) return true;
     const row = progress.rowOf(id);
     if (row === undefined) return false;
     invariant(heads.length === feedIndexes.length, 'a held write has a position in every feed');
-    if (!feedIndexes.every((feedIndex, n) => progress.hasApplied(row, feedIndex, heads[n] ?? 0)))
-      return false;
+    const isFannedOut = (feedIndex: number, n: number): boolean =>
+      progress.hasApplied(row, feedIndex, heads[n] ?? 0);
+    if (!stream.hasApplied(id, endTurn) && !feedIndexes.every(isFannedOut)) return false;
     // Read after the positions, so that writes dropped before them are visible.
     return this.#mayHave(id, generations);
   }

@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { seededRandom } from '../../../../src/base/random.js';
 import { DirectStream } from '../../../../src/cluster/replication/directStream.js';
-import { decodeFence } from '../../../../src/cluster/replication/epochFence.js';
+import { decodeFence, isUnhurried } from '../../../../src/cluster/replication/epochFence.js';
 import type { PeerCredentials } from '../../../../src/cluster/transport/peerCredentials.js';
 import type { PeerLinkDeps } from '../../../../src/cluster/transport/peerLink.js';
 import { responseMessage } from '../../../../src/protocol/response.js';
@@ -111,7 +111,28 @@ test('without its own link, a thread answers once the fan-out has sent the write
   expect(thread.write('hinted')).toBe(true);
 });
 
-test('the peer gets every write, whichever frames are lost, late or refused', () => {
+test('a write that a client waits for is acknowledged without the fan-out', () => {
+  const thread = new Thread();
+  thread.write('first');
+  thread.answer();
+  thread.tick(0);
+  thread.write('unhurried');
+  const early = thread.stream.hurry(() => {});
+  const turn = thread.stream.hurry(() => thread.write('awaited'));
+  thread.write('behind it');
+  expect(thread.direct.map(isUnhurried)).toEqual([true, false, false, false]);
+  const applied = (): boolean[] => [early, turn].map((it) => thread.stream.hasApplied('b', it));
+  expect(applied()).toEqual([false, false]);
+  thread.answer();
+  expect(applied()).toEqual([true, false]);
+  thread.direct.shift();
+  thread.answer();
+  expect([...applied(), thread.fannedOut.length]).toEqual([true, true, 0]);
+  thread.write('after it');
+  expect(thread.direct.map(isUnhurried)).toEqual([false, true]);
+});
+
+test('the peer gets every write, and counts only then, whichever frames are lost or refused', () => {
   const random = seededRandom(seed);
   const thread = new Thread();
   thread.write('first');
@@ -125,11 +146,30 @@ test('the peer gets every write, whichever frames are lost, late or refused', ()
     ...upTo(4).flatMap(() => [() => thread.connect(), () => thread.tick(random.below(40))]),
     ...upTo(30).map(() => () => thread.answer()),
   ];
+  const turns = new Map<number, number>();
+  let acknowledged = 0;
   for (const n of upTo(2000)) {
     thread.node.set(`k${n}`, 'v');
+    if (random.below(4) === 0)
+      turns.set(
+        n,
+        thread.stream.hurry(() => {}),
+      );
     if (random.below(2) === 0) thread.stream.flush(() => {});
+    // A connection that has lost a frame is closed soon.
+    if (n % 40 === 0) {
+      thread.link.onDown();
+      thread.connect();
+    }
     steps[random.below(steps.length)]?.();
+    for (const [last, turn] of turns) {
+      if (!thread.stream.hasApplied('b', turn)) continue;
+      turns.delete(last);
+      for (; acknowledged <= last; acknowledged++)
+        expect(thread.peer.get(`k${acknowledged}`), replayLine(FILE)).toBe('v');
+    }
   }
+  expect(acknowledged, replayLine(FILE)).toBeGreaterThan(0);
   for (const _ of upTo(3)) thread.tick(100);
   const missing = upTo(2000).filter((n) => thread.peer.get(`k${n}`) === undefined);
   expect([missing, thread.allAcked], replayLine(FILE)).toEqual([[], true]);

@@ -45,6 +45,8 @@ function open() {
     view,
     feedIndexes: [0],
     heads: () => [100],
+    stream: { hurry: () => 0, reaches: () => false, hasApplied: () => false, onApplied() {} },
+    handOver() {},
     clock: timers,
     timers,
     maxHeldBytes: 1_000,
