@@ -388,18 +388,9 @@ export class ClusterView {
 
   /** Whether this node is the master of a slot of the `hash` partitioner, and has taken it over. */
   isMasterOfSlot(slot: number): boolean {
-    return this.#topology?.partitioner === 'hash' && this.#isMasterOfPartition(slot);
-  }
-
-  /** Like `isMasterOfSlot`, for the key in `bytes[at, end)` under any partitioner. */
-  actsAsMasterOf(bytes: Uint8Array, at: number, end: number): boolean {
-    return this.#isMasterOfPartition(this.#holders()?.partitionOf(bytes, at, end) ?? 0);
-  }
-
-  #isMasterOfPartition(partition: number): boolean {
     const assignment = this.#assignment;
-    if (assignment === undefined) return false;
-    const master = masterAmong(assignment.holders.of(partition), assignment.bypassed);
+    if (assignment === undefined || this.#topology?.partitioner !== 'hash') return false;
+    const master = masterAmong(assignment.holders.of(slot), assignment.bypassed);
     return master?.id === this.#self && this.hasConfirmedRoles && !this.#masterState.isSteppingDown;
   }
 

@@ -70,7 +70,7 @@ import { isCurrentPeekFrame } from './quorum/peekFrame.js';
 import { hasCommonRoutes, hasDurableKey } from './routing/durableRouting.js';
 import { hasEvictedRead, isEvictedRead } from './routing/evictedRead.js';
 import { FailoverRouting } from './routing/failoverRouting.js';
-import { detectTimeJumps, hasSteadyRoles, isLocalFrame, ownsAllKeys } from './routing/fastPath.js';
+import { detectTimeJumps, hasSteadyRoles, isLocalFrame } from './routing/fastPath.js';
 import { LocalReads } from './routing/localReads.js';
 import { PeerHealth } from './routing/peerHealth.js';
 
@@ -131,8 +131,6 @@ export class Coordinator implements Stage {
   #hasPeers = false;
   /** Defined only under range partitioning, which splits ranges by their load. */
   #sampler: RequestSampler | undefined;
-  /** This node is a replica of every key. */
-  #ownsAll = false;
   /** Runs while frames wait because the cluster is unconfirmed (see `CONFIRMATION_WAIT_MS`). */
   #confirmationPoll: Timer | undefined;
   #isConfirmationOverdue = false;
@@ -180,7 +178,6 @@ export class Coordinator implements Stage {
     this.#sampler = view.topology?.partitioner === 'range' ? sampler : undefined;
     this.#hasTopology = view.placement !== undefined;
     this.#hasPeers = view.hasPeers;
-    this.#ownsAll = ownsAllKeys(view);
     forwarder.setPeers(view.peers);
   }
 
@@ -369,7 +366,7 @@ export class Coordinator implements Stage {
       hasEvictedRead(this.#deps, session, frame)
     )
       return this.#routeEach(session, frame, kind);
-    const isLocal = isLocalFrame(this.#deps, session, frame, this.#ownsAll);
+    const isLocal = isLocalFrame(this.#deps, this.#relay.routes, session, frame);
     if (isLocal || (session.isPeer && isCurrentPeekFrame(this.#deps, frame))) return frame;
     return this.#routeEach(session, frame, kind);
   }

@@ -46,14 +46,13 @@ import { VersionCheck } from './quorum/versionCheck.js';
 import type { AckCondition, WriteAcks } from './quorum/writeAcks.js';
 import { ownerForEvictedRead, type ReadDeps } from './routing/evictedRead.js';
 import type { FailoverRouting } from './routing/failoverRouting.js';
-import { detectTimeJumps, isCoordinatedHere } from './routing/fastPath.js';
+import { detectTimeJumps } from './routing/fastPath.js';
 import type { PeerHealth } from './routing/peerHealth.js';
 import { type RouteDeps, route } from './routing/route.js';
 import {
   awaitsDemotion,
   countedOwners,
   isCutOff,
-  LOCAL_WITH_LEVEL,
   lacksMaster,
   needsNewOwners,
   type Route,
@@ -148,7 +147,7 @@ export class Dispatcher {
     this.#deps = deps;
     const { view, progress, calls, health } = deps;
     // A client that chooses its owners has given up on the master too, as a second witness.
-    const isDown = (member: Member, { choosesOwners }: Session): boolean => {
+    const isDown: RouteDeps['isDown'] = (member, { choosesOwners }) => {
       const state = health.stateOf(member);
       return state === 'down' || (state === 'doubtful' && choosesOwners);
     };
@@ -413,10 +412,7 @@ export class Dispatcher {
   }
 
   #routeOf(request: KeyRequest): Route {
-    const isDurable = this.#isDurable(request);
-    if (!isDurable && isCoordinatedHere(this.#deps, this.#ownerSets, request))
-      return LOCAL_WITH_LEVEL;
-    return route(this.#routeDeps, request, isDurable);
+    return route(this.#routeDeps, request, this.#isDurable(request));
   }
 
   #dispatch(request: KeyRequest): Decision {
@@ -627,7 +623,7 @@ export class Dispatcher {
     const { view, progress, readYourWrites, health } = this.#deps;
     const { tokenState } = request.session;
     // The tail of a chain has every acknowledged write.
-    if (tokenState === undefined || view.topology?.strategy === 'chain') return 'run';
+    if (tokenState === undefined || view.rules.reads === 'tail') return 'run';
     const { key, level, deadlineMs } = request;
     const base = readingOwner({ view, progress, reachable: this.#reachable }, key);
     if (base === undefined) return 'run';

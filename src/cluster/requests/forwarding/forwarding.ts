@@ -240,7 +240,7 @@ export class Forwarding {
     const deadlineMs = clock.monotonicMs() + FETCH_RESULT_MS;
     const fetch = (): void => this.#sync(request, target, view.self, deadlineMs, done);
     // A chain acknowledges a write only when the node that serves its reads has it.
-    if (view.topology?.strategy === 'chain') done();
+    if (view.rules.acks === 'allInSync') done();
     else if (!mayUseElements(request) || this.#ownerToSync(request) === undefined) fetch();
     else readYourWrites.awaitWritesOf(target, deadlineMs, (hasAll) => (hasAll ? done() : fetch()));
   }

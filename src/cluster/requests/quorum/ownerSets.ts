@@ -17,8 +17,6 @@ export interface OwnerSet {
   readonly groups: OwnerGroups;
   /** The members in `groups`, except this node. */
   readonly peers: readonly Member[];
-  /** Whether this node holds the data of these keys. */
-  readonly isHeld: boolean;
 }
 
 interface OwnedRequest {
@@ -85,7 +83,7 @@ export class OwnerSets {
     const groups = countedOwners(view, members);
     const counted = groups.flat();
     const peers = view.route(key).filter(({ id }) => id !== view.self && counted.includes(id));
-    const owners = { topology: view.topology, groups, peers, isHeld: view.holds(key) };
+    const owners = { topology: view.topology, groups, peers };
     this.#byIds.set(name, owners);
     return owners;
   }

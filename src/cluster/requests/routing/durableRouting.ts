@@ -89,7 +89,7 @@ export function hasCommonRoutes({ view, progress }: Deps): boolean {
   const { durable, replicaState } = progress;
   if (view.isIsolated || view.bypassed.length > 0 || replicaState.isReadOnly) return false;
   if (mayReadWithoutMaster(view)) return false;
-  return durable.phase === PHASE.steady && view.topology?.strategy !== 'chain';
+  return durable.phase === PHASE.steady && view.rules.reads !== 'tail';
 }
 
 export function hasDurableKey(view: ClusterView, frame: Uint8Array): boolean {

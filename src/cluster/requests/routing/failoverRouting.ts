@@ -120,7 +120,7 @@ export class FailoverRouting {
     const { view, localReads } = this.#deps;
     const { key } = read;
     // Only the tail of a chain knows which writes are acknowledged.
-    if (view.isDurable(key) || view.topology?.strategy === 'chain') return undefined;
+    if (view.isDurable(key) || view.rules.reads === 'tail') return undefined;
     if (!session.mayReadCopies || this.#readsRecentWrite(target, read)) return undefined;
     const owners = view.candidatesFor('read', key);
     const others = owners.filter(({ id }) => id !== target.id && view.isInSync(id));

@@ -1,9 +1,8 @@
 /**
- * The entry to routing, which chooses among the rules of `routing.ts` and `durableRouting.ts`.
+ * Decides where a request for a key runs, by the rules of `routing.ts` or `durableRouting.ts`.
  *
- * The shortcuts in `fastPath.ts` and `Coordinator.directAccess` restate some of those rules for
- * speed. A shortcut may decline any request, but what it runs on this node, `route` must run here
- * too. `route.test.ts` checks that in generated states of a cluster.
+ * The fast paths have no rules of their own. They read `routeTable.ts`, which caches these
+ * decisions. `route.test.ts` checks in generated states of a cluster that no entry is outdated.
  */
 import type { ConsistencyLevel } from '../../../protocol/consistencyLevel.js';
 import { routeDurable } from './durableRouting.js';

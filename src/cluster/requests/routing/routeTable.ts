@@ -1,8 +1,9 @@
 /**
- * One thread's table from partition to node, for the requests that may be relayed. The table
- * caches the decisions of `route.ts`: a partition is looked up there at its first request, and
- * the table is emptied whenever an input of those decisions changes. Partitions with the same
- * owners share an entry, because thousands of lookups after each change would stall the thread.
+ * One thread's table from partition to node, which the fast path, the relay and the Redis port
+ * read. It caches the decisions of `route.ts` at level `one`: a partition is looked up there at its
+ * first request, and the table is emptied whenever an input of those decisions changes. Partitions
+ * with the same owners share an entry, because thousands of lookups after each change would stall
+ * the thread.
  *
  * Within one generation of the table, a session's requests for one partition and in one order group
  * go either to this node's executor or to one link, unless they go to the dispatcher.
@@ -26,7 +27,7 @@ import {
   REQUEST_OPCODE_AT,
 } from '../../../protocol/wire.js';
 import type { Member } from '../../../topology/topology.js';
-import type { Unsubscribe } from '../../../topology/view.js';
+import type { ClusterView, Unsubscribe } from '../../../topology/view.js';
 import type { ReplicaAccess } from '../quorum/quorumRead.js';
 import { type RouteDeps, route } from './route.js';
 import type { Route, RoutedRequest } from './routing.js';
@@ -58,6 +59,12 @@ const OUTDATED = -1;
 /** A peer's calls for the slot run here, and this node is its master. */
 const RUNS_CALLS = 1;
 const IS_MASTER = 2;
+const ANY_KEY = Buffer.from('?');
+
+export function pathAmong(paths: Paths, opcode: number, flags: number): Path {
+  if (isRead(opcode)) return paths.read;
+  return isReadModifyWrite(opcode, flags) ? paths.readModifyWrite : paths.write;
+}
 
 export class RouteTable {
   /** Increases whenever a path may have changed. */
@@ -75,7 +82,10 @@ export class RouteTable {
   #previousRepresentatives: ArrayLike<number> | undefined;
   /** During a migration, a partition for each pair of these. */
   readonly #commonRepresentatives = new Map<number, number>();
-  #isChain = false;
+  #readsAtTail = false;
+  #ownsAllKeys = false;
+  /** Whether it matters neither which of a key's owners this node is, nor who the others are. */
+  #treatsOwnersAlike = false;
   /** The distinct entries. Index 0 stands for one that is not known yet. */
   #paths: (Paths | undefined)[] = [];
   /** By routing slot, the bits that have been found to hold. */
@@ -101,7 +111,9 @@ export class RouteTable {
     if (state === this.#state) return;
     this.#state = state;
     this.generation++;
-    this.#isChain = view.topology?.strategy === 'chain';
+    this.#readsAtTail = view.rules.reads === 'tail';
+    this.#ownsAllKeys = ownsAllKeys(view);
+    this.#treatsOwnersAlike = view.rules.writes === 'anyOwner' && !progress.replicaState.isReadOnly;
     // The two layouts of a migration may have different ranges.
     const isAmbiguous = view.topology?.partitioner === 'range' && view.previousPlacement;
     this.#partitions = isAmbiguous ? 0 : (view.placement?.partitions ?? 0);
@@ -127,8 +139,18 @@ export class RouteTable {
     const { opcode, flags, keyAt, valueAt } = request;
     const isDurable = this.#deps.view.isDurable(frame, keyAt, valueAt);
     const paths = this.pathsOf(session, frame, keyAt, valueAt, routesToMaster, isDurable);
-    if (isRead(opcode)) return paths.read;
-    return isReadModifyWrite(opcode, flags) ? paths.readModifyWrite : paths.write;
+    return pathAmong(paths, opcode, flags);
+  }
+
+  /**
+   * Whether this node runs the reads and blind writes that are not meant for a master, whatever
+   * their keys. The caller then need not hash any key.
+   */
+  runsEveryKey(session: Session): boolean {
+    // A peer has already chosen this node, whether or not that owns the key.
+    if (!this.#treatsOwnersAlike || !(this.#ownsAllKeys || session.isPeer)) return false;
+    const { read, write } = this.pathsOf(session, ANY_KEY, 0, ANY_KEY.length, false);
+    return read === 'local' && write === 'local';
   }
 
   /**
@@ -217,11 +239,14 @@ export class RouteTable {
    * of different handlers independently, and a chain serves reads and writes on different nodes.
    */
   orderGroupOf(opcode: number): string | undefined {
-    return this.#isChain && isRead(opcode) ? 'tail' : commandOf(opcode)?.handler;
+    return this.#readsAtTail && isRead(opcode) ? 'tail' : commandOf(opcode)?.handler;
   }
 
   #fill(at: number, request: Omit<RoutedRequest, 'opcode'>, isDurable: boolean): Paths {
-    const paths = (isDurable ? durablePathsOf : pathsOf)(this.#deps, request);
+    // The entry serves all sessions of a kind, so it must not depend on the token of this one.
+    const { isPeer, routesToMaster, choosesOwners } = request.session;
+    const session = { isPeer, routesToMaster, choosesOwners, tokenState: undefined };
+    const paths = (isDurable ? durablePathsOf : pathsOf)(this.#deps, { ...request, session });
     // Another thread has changed the state. If it changed back, `refresh` would keep this entry.
     if (this.#deps.progress.routingState !== this.#state) {
       this.#state = OUTDATED;
@@ -240,6 +265,13 @@ export class RouteTable {
   stop(): void {
     for (const unsubscribe of this.#unsubscribes) unsubscribe();
   }
+}
+
+function ownsAllKeys({ placement, previousPlacement, selfIndex }: ClusterView): boolean {
+  const members = placement?.members ?? [];
+  const owners = members.filter(({ weight }) => weight > 0).length;
+  const isOwner = (members[selfIndex]?.weight ?? 0) > 0;
+  return isOwner && previousPlacement === undefined && placement?.copies === owners;
 }
 
 /** The dispatcher makes a local write wait for its quorum, and orders the requests of a peer. */
@@ -265,7 +297,7 @@ function pathsOf(deps: RouteDeps, request: Omit<RoutedRequest, 'opcode'>): Paths
   const write = routesToMaster && !isMasterHere ? readModifyWrite : routeOf(OP_SET);
   // Relay a key only if none of its requests run here, where they could overtake those on a link.
   const isRemote = [read, write, readModifyWrite].every(({ kind }) => kind === 'forward');
-  const isChain = view.topology?.strategy === 'chain';
+  const isChain = view.rules.reads === 'tail';
   const pathOf = (route: Route, mayRelay: boolean): Path => {
     if (route.kind === 'local' || route.kind === 'localWithLevel') return 'local';
     const target = targetOf(route);

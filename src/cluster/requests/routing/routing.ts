@@ -27,7 +27,7 @@ import type { NodeContext } from '../../replication/nodeContext.js';
 import type { ReplicationProgress } from '../../replication/replicationProgress.js';
 
 export interface RoutedRequest {
-  readonly session: Session;
+  readonly session: Pick<Session, 'isPeer' | 'routesToMaster' | 'choosesOwners' | 'tokenState'>;
   readonly opcode: number;
   readonly key: Uint8Array;
   /** True for a READ_CALL, and if the client's session asks for it, here or on a peer. */
@@ -57,7 +57,7 @@ export type Route =
 export interface MultiMasterDeps extends Pick<NodeContext, 'view' | 'progress'> {
   readonly calls?: Pick<Pipeline['calls'], 'isPlain' | 'isBlind'>;
   /** Whether no link reaches a member that gossip may still report alive (`peerHealth.ts`). */
-  readonly isDown?: (member: Member, session: Session) => boolean;
+  readonly isDown?: (member: Member, session: RoutedRequest['session']) => boolean;
   /** Filters out the owners that cannot be reached. */
   readonly reachable: (owners: readonly Member[]) => Member[];
 }
@@ -224,7 +224,7 @@ export function routePrimary(
   const avoidsDisk = role === 'write' ? isReadOnly : hasOldTopology;
   const rerouted = avoidsDisk ? routeAroundDisk(view, progress, request) : undefined;
   if (rerouted !== undefined) return rerouted;
-  const isChain = view.topology?.strategy === 'chain';
+  const isChain = view.rules.reads === 'tail';
   const { token, unmet = [] } = session.tokenState ?? {};
   const mayReadAnyCopy = role === 'read' && !isChain && unmet.length === 0;
   if (mayReadAnyCopy && !view.isDemoted && view.holds(key)) {
@@ -241,7 +241,10 @@ export function routePrimary(
   }
   // Replicas reject the versions of a primary whose clock skew exceeds the limit.
   if (role === 'write' && progress.isSkewExceeded) return routeSkewedWrite(view, key);
-  if (role === 'write') return isChain ? routeChainWrite(view, progress, key) : LOCAL_WITH_LEVEL;
+  if (role === 'write')
+    return view.rules.acks === 'allInSync'
+      ? routeChainWrite(view, progress, key)
+      : LOCAL_WITH_LEVEL;
   if (isChain) return { kind: 'local' };
   return unmet.length > 0 && !isPrimary ? forwardTo(view, 'write', request) : LOCAL_WITH_LEVEL;
 }

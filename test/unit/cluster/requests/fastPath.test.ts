@@ -2,6 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { seededRandom } from '../../../../src/base/random.js';
 import { ReplicationProgress } from '../../../../src/cluster/replication/replicationProgress.js';
 import { isLocalFrame } from '../../../../src/cluster/requests/routing/fastPath.js';
+import { RouteTable } from '../../../../src/cluster/requests/routing/routeTable.js';
 import { routePrimary } from '../../../../src/cluster/requests/routing/routing.js';
 import { LocalClient } from '../../../../src/pipeline/sessions/localClient.js';
 import { FLAG_PEEK, fieldsIn } from '../../../../src/protocol/wire.js';
@@ -31,7 +32,8 @@ function rig(strategy: Strategy, hasRanges: boolean) {
   const progress = ReplicationProgress.create(1);
   const session = new LocalClient(CLIENT);
   const deps = { view, progress, clock: new ManualTimers() };
-  const isFast = (frame: Uint8Array): boolean => isLocalFrame(deps, session, frame, true);
+  const routes = new RouteTable(deps);
+  const isFast = (frame: Uint8Array): boolean => isLocalFrame(deps, routes, session, frame);
   const routesLocally = (opcode: number, key: string): boolean => {
     const route = routePrimary(view, progress, {
       session,
@@ -112,10 +114,11 @@ test('writes leave the fast path as soon as the clock jumps ahead', () => {
   const progress = ReplicationProgress.create(1, undefined, 500);
   const clusterMs = 1_750_000_000_000;
   progress.setClusterTime(clusterMs, 0);
+  const routes = new RouteTable({ view, progress });
   const write = encodeRequest({ op: OP.SET, key: 'key', value: 'v' });
   const isFast = (passedMs: number, jumpedMs: number): boolean => {
     const clock = { nowMs: () => clusterMs + passedMs + jumpedMs, monotonicMs: () => passedMs };
-    return isLocalFrame({ view, progress, clock }, session, write, true);
+    return isLocalFrame({ view, progress, clock }, routes, session, write);
   };
   expect([isFast(9000, 0), isFast(9000, 400), isFast(9000, 600)]).toEqual([true, true, false]);
 });
@@ -125,8 +128,9 @@ test('with more nodes than replicas, the fast path needs all keys local', () => 
   view.identify('b');
   view.setTopology(firstTopology([...'abcde'].map((id) => member(id))));
   const deps = { view, progress: ReplicationProgress.create(1), clock: new ManualTimers() };
+  const routes = new RouteTable(deps);
   const isFast = (...requests: Request[]): boolean =>
-    isLocalFrame(deps, new LocalClient(CLIENT), concat(requests.map(encodeRequest)), false);
+    isLocalFrame(deps, routes, new LocalClient(CLIENT), concat(requests.map(encodeRequest)));
   const own = KEYS.filter((key) => view.owns(bytesOf(key)));
   const read = { op: OP.GET, key: own[0] ?? '' };
   expect(own.length).toBeLessThan(KEYS.length);

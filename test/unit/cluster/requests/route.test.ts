@@ -8,20 +8,16 @@ import { type Random, seededRandom } from '../../../../src/base/random.js';
 import { MIB } from '../../../../src/base/sizes.js';
 import { PHASE, SERVES } from '../../../../src/cluster/replication/durableState.js';
 import { FrameCopier, KeyRequest } from '../../../../src/cluster/requests/keyRequest.js';
-import { OwnerSets } from '../../../../src/cluster/requests/quorum/ownerSets.js';
 import { hasDurableKey } from '../../../../src/cluster/requests/routing/durableRouting.js';
 import {
   detectTimeJumps,
-  isCoordinatedHere,
   isLocalFrame,
-  ownsAllKeys,
 } from '../../../../src/cluster/requests/routing/fastPath.js';
 import { route } from '../../../../src/cluster/requests/routing/route.js';
 import { RouteTable } from '../../../../src/cluster/requests/routing/routeTable.js';
 import { LocalClient } from '../../../../src/pipeline/sessions/localClient.js';
 import { DIRECT } from '../../../../src/pipeline/stage.js';
 import { isCall, isReadModifyWrite } from '../../../../src/protocol/commands.js';
-import type { ConsistencyLevel } from '../../../../src/protocol/consistencyLevel.js';
 import { firstRequest } from '../../../../src/protocol/requestReader.js';
 import * as wire from '../../../../src/protocol/wire.js';
 import { CLIENT, PEER } from '../../../../src/security/principal.js';
@@ -169,32 +165,26 @@ class GeneratedNode {
   }
 
   /** A request of a native client, a Redis client or a peer. */
-  request(level: ConsistencyLevel): KeyRequest {
+  request(): KeyRequest {
     const session = new LocalClient(this.oneIn(4) ? PEER : CLIENT);
     const routesToMaster = this.oneIn(4);
     const choosesOwners = !routesToMaster && !session.isPeer && this.oneIn(3);
     Object.assign(session, { routesToMaster, choosesOwners });
-    return this.requestOf(session, this.pick(KINDS), this.pick(KEYS), level);
+    return this.requestOf(session, this.pick(KINDS), this.pick(KEYS));
   }
 
-  requestOf(
-    session: LocalClient,
-    kind: { opcode: number },
-    key: Uint8Array,
-    level: ConsistencyLevel,
-  ) {
+  requestOf(session: LocalClient, kind: { opcode: number }, key: Uint8Array) {
     const frame = frameOf({ id: 1, ...kind, key });
     const request = new KeyRequest(
       session,
       new FrameCopier(frame),
       firstRequest(frame),
-      level,
+      'one',
       0,
       0,
     );
     request.routesToMaster ||=
-      kind.opcode === wire.OP_READ_CALL ||
-      (session.choosesOwners && level === 'one' && !request.isRead);
+      kind.opcode === wire.OP_READ_CALL || (session.choosesOwners && !request.isRead);
     return request;
   }
 
@@ -229,31 +219,22 @@ type Shortcut = () => KeyRequest | undefined;
 
 function localFrames(generated: GeneratedNode): Shortcut {
   const { deps } = generated;
+  const table = new RouteTable(deps);
   return () => {
-    const request = generated.request('one');
+    const request = generated.request();
     const { session, bytes } = request;
     // A request must not pass because of the one before it in the frame.
-    const before = generated.oneIn(2) ? [] : [generated.request('one').bytes];
+    const before = generated.oneIn(2) ? [] : [generated.request().bytes];
     const frame = Buffer.concat([...before, bytes]);
     if (hasDurableKey(deps.view, frame)) return undefined;
-    return isLocalFrame(deps, session, frame, ownsAllKeys(deps.view)) ? request : undefined;
-  };
-}
-
-function coordinatedRequests(generated: GeneratedNode): Shortcut {
-  const { deps } = generated;
-  const ownerSets = new OwnerSets(deps);
-  return () => {
-    const request = generated.request('quorum');
-    if (deps.view.isDurable(request.key)) return undefined;
-    return isCoordinatedHere(deps, ownerSets, request) ? request : undefined;
+    return isLocalFrame(deps, table, session, frame) ? request : undefined;
   };
 }
 
 function localPaths(generated: GeneratedNode): Shortcut {
   const table = new RouteTable(generated.deps);
   return () => {
-    const request = generated.request('one');
+    const request = generated.request();
     const { session, bytes, routesToMaster, opcode } = request;
     detectTimeJumps(generated.deps);
     table.refresh();
@@ -277,12 +258,7 @@ function directCommands(generated: GeneratedNode): Shortcut {
     const ofSlot = pipeline.directAccessTo(session, key);
     if (typeof ofSlot === 'object' || !(access & ofSlot & (isRead ? DIRECT.reads : DIRECT.writes)))
       return undefined;
-    return generated.requestOf(
-      session,
-      { opcode: isRead ? wire.OP_READ_CALL : wire.OP_CALL },
-      key,
-      'one',
-    );
+    return generated.requestOf(session, { opcode: isRead ? wire.OP_READ_CALL : wire.OP_CALL }, key);
   };
 }
 
@@ -299,7 +275,6 @@ describe.each([
     const shortcuts = {
       isLocalFrame: localFrames(generated),
       RouteTable: localPaths(generated),
-      ...(strategy === 'multi-master' && { isCoordinatedHere: coordinatedRequests(generated) }),
       ...(partitioner === 'hash' && { directAccess: directCommands(generated) }),
     };
     const unused = new Set(Object.keys(shortcuts));
