@@ -4,7 +4,8 @@ import {
   NO_MAJORITY_REASON,
   RECEIVING_REASON,
 } from '../cluster/replication/completeness.js';
-import type { ReplicationProgress } from '../cluster/replication/replicationProgress.js';
+import type { ClockState } from '../cluster/shared/clockState.js';
+import type { ReplicationProgress } from '../cluster/shared/replicationProgress.js';
 import { FAILED, HUNG, type WalState } from '../persistence/wal/walState.js';
 import { DRAINING, SERVING, type SharedState } from '../pipeline/sharedState.js';
 import { STATUS, statusOf } from '../protocol/status.js';
@@ -68,7 +69,8 @@ export function notReadyReason(
     return { code: 'RESTARTING', message: 'all I/O threads are restarting' };
   const logStatus = log?.walState.status;
   if (logStatus === FAILED || logStatus === HUNG) return statusReason('DISK_FAILED');
-  if (progress?.isSkewExceeded) return { code: 'CLOCK_SKEW', message: clockSkewMessage(progress) };
+  if (progress?.clocks.isSkewExceeded)
+    return { code: 'CLOCK_SKEW', message: clockSkewMessage(progress.clocks) };
   const lacksLinks = cluster.isMajority((id) => cluster.isUnreachable(id));
   if ((cluster.isInMinority || lacksLinks) && excluded !== 'NO_MAJORITY')
     return { code: 'NO_MAJORITY', message: NO_MAJORITY_REASON };
@@ -82,7 +84,7 @@ function statusReason(code: 'SHUTTING_DOWN' | 'DISK_FAILED'): NotReadyReason {
 }
 
 /** Describes a clock skew above the limit. */
-function clockSkewMessage({ skewMs, maxSkewMs }: ReplicationProgress): string {
+function clockSkewMessage({ skewMs, maxSkewMs }: ClockState): string {
   const direction = skewMs > 0 ? 'ahead of' : 'behind';
   const offset = `${Math.abs(skewMs)} ms ${direction} the median of its peers`;
   return `the clock is ${offset}, which exceeds max-skew (${maxSkewMs} ms); writes are rejected`;
@@ -99,7 +101,7 @@ export function mergeRejectionReason(
   // Standalone node.
   if (progress === undefined) return undefined;
   if (cluster.topology === undefined) return 'this node has not joined a cluster yet';
-  if (progress.isSkewExceeded) return clockSkewMessage(progress);
+  if (progress.clocks.isSkewExceeded) return clockSkewMessage(progress.clocks);
   const mayBeDemoted = cluster.mayHaveDiverged || (cluster.hasPrimaries && cluster.isInMinority);
   return mayBeDemoted
     ? 'this node may no longer be a primary; merge into an in-sync node'
@@ -127,8 +129,8 @@ export function recoveryReason(
   // A peer that gossip has not found yet may also have more data.
   const mayHaveMore = (id: string): boolean => {
     const isIncomplete = isRecovering
-      ? progress.isPeerRecovering(id)
-      : progress.isPeerCatchingUp(id);
+      ? progress.peers.isRecovering(id)
+      : progress.peers.isCatchingUp(id);
     return isStarting || (cluster.isAlive(id) && !isIncomplete);
   };
   const waitsForPeer = owners.some(({ id }) => id !== cluster.self && mayHaveMore(id));

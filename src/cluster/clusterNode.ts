@@ -52,8 +52,8 @@ import { RangeSplitter } from './rebalance/rangeSplitter.js';
 import { Rebalancer } from './rebalance/rebalancer.js';
 import { RequestSampleReader } from './rebalance/requestSampler.js';
 import { Unsharding } from './rebalance/unsharding.js';
-import type { ReplicationProgress } from './replication/replicationProgress.js';
 import type { Replicator } from './replicator.js';
+import type { ReplicationProgress } from './shared/replicationProgress.js';
 import type { RaftGroups } from './strong/raftGroups.js';
 import { AdminRpc } from './transport/adminRpc.js';
 import type { Channel, ChannelStats } from './transport/channel.js';
@@ -328,7 +328,7 @@ function createDecommission(
     controller,
     hasDelivered: (id) => replicator.handover.hasDeliveredTo(id),
     hasHandedOver: () => replicator.cleanup.hasHandedOver(),
-    isRecovering: (id) => progress.isPeerRecovering(id),
+    isRecovering: (id) => progress.peers.isRecovering(id),
     isRaftVoter: () => strong?.isVoter === true,
   });
   rpc.serve('leave', () => ({

@@ -197,7 +197,8 @@ export class Replicator {
     const hasRemotes = this.remotes !== undefined;
     this.joinCheck = new StoreJoinCheck({ ...deps, clusterClear: this.clusterClear, hasRemotes });
     const isReplicating = (id: string): boolean => this.#peers.get(id)?.up === true;
-    const setBusy = (id: string, isBusy: boolean): void => progress.setBusy(id, view.self, isBusy);
+    const setBusy = (id: string, isBusy: boolean): void =>
+      progress.peers.setBusy(id, view.self, isBusy);
     this.links = new LinkMonitor({ ...deps, isReplicating, setBusy });
     this.repairs = this.#createRepairs();
     this.failover = new ReplicationFailover({
@@ -398,7 +399,7 @@ export class Replicator {
   #open(member: Member): void {
     const { progress, view, log } = this.#deps;
     const { id } = member;
-    const row = progress.allocateRow(id, (other) => view.memberOf(other) !== undefined);
+    const row = progress.peers.allocateRow(id, (other) => view.memberOf(other) !== undefined);
     if (row === undefined) {
       log.error({ peer: id }, 'replication peer table is full');
       return;
@@ -409,7 +410,7 @@ export class Replicator {
     const peer = new PeerState({ ...this.#deps, ...shared, lostWrites }, member, row);
     this.#peers.set(id, peer);
     for (const [feedIndex, feed] of this.#feeds.entries())
-      progress.advance(row, feedIndex, feed.position);
+      progress.peers.advance(row, feedIndex, feed.position);
     peer.start();
   }
 
@@ -417,7 +418,7 @@ export class Replicator {
     const { id } = peer.member;
     peer.stop();
     // Release the writes that are waiting for this peer.
-    this.#deps.progress.markDropped(peer.row);
+    this.#deps.progress.peers.markDropped(peer.row);
     this.#peers.delete(id);
     if (permanently || !peer.sender.idle) this.#lostWrites.note(id);
     if (permanently) this.#hints.discardFor(id);
@@ -452,7 +453,7 @@ export class Replicator {
   #runHousekeeping(nowMs: number): void {
     this.#housekeepingDueMs = nowMs + HOUSEKEEPING_MS;
     // Treat late writes like lost hints: ask every peer to run a repair.
-    if (this.#deps.progress.takeLateWrites())
+    if (this.#deps.progress.wakeups.takeLateWrites())
       for (const id of this.#peers.keys()) this.#hints.markNeedsRepair(id);
     for (const { hintDispatcher } of this.#peers.values()) hintDispatcher.tick(nowMs);
     this.#clockMonitor.tick(this.#connectedPeers());
@@ -473,13 +474,13 @@ export class Replicator {
     this.#tickPosition = position;
     const isActive = hasWrites || durable?.isSending === true;
     const isUrgent = isActive && (this.#hasBacklog() || durable?.isUrgent === true);
-    progress.sleepFlag.clear();
+    progress.wakeups.sleepFlag.clear();
     this.#isAsleep = false;
     if (hadLeftRecords || isUrgent || this.#isWaiting()) this.#schedule(MIN_TICK_MS);
     else if (this.#fanOut.isStalled || (durable !== undefined && isActive))
       this.#schedule(MAX_TICK_MS);
     else {
-      this.#isAsleep = progress.sleepFlag.trySleep(this.#hasWork);
+      this.#isAsleep = progress.wakeups.sleepFlag.trySleep(this.#hasWork);
       this.#schedule(this.#isAsleep ? alignedDelayMs(clock, ASLEEP_MS) : MIN_TICK_MS);
     }
   }
@@ -504,7 +505,7 @@ export class Replicator {
   /** Sends the published writes. A backlog continues after the event loop has handled I/O. */
   #pump(isUrgent = true): void {
     if (this.#stopped || !this.#publishing) return;
-    this.#deps.progress.batchAcks(() => {
+    this.#deps.progress.wakeups.batchAcks(() => {
       this.durable?.pump();
       if (this.#fanOut.pump(isUrgent)) this.#pumpSoon();
     });
@@ -514,7 +515,7 @@ export class Replicator {
   #resumeSleep(): boolean {
     if (!this.#isAsleep || this.durable !== undefined) return false;
     if (this.#hasBacklog() || this.#isWaiting() || this.#fanOut.isStalled) return false;
-    return this.#deps.progress.sleepFlag.trySleep(this.#hasWork);
+    return this.#deps.progress.wakeups.sleepFlag.trySleep(this.#hasWork);
   }
 
   /** Queues a write that is in no feed. */
@@ -527,7 +528,7 @@ export class Replicator {
   #endSleep(): void {
     if (!this.#isAsleep) return;
     this.#isAsleep = false;
-    this.#deps.progress.sleepFlag.clear();
+    this.#deps.progress.wakeups.sleepFlag.clear();
     this.#schedule(MIN_TICK_MS);
   }
 
@@ -537,13 +538,13 @@ export class Replicator {
    */
   #listenForWakeups(): void {
     const { progress } = this.#deps;
-    const { wakeCount } = progress;
-    progress.whenWoken(wakeCount, () => {
+    const { wake } = progress.wakeups;
+    wake.waitAsync(wake.value, () => {
       if (this.#stopped) return;
       this.#listenForWakeups();
-      const isForAll = progress.takeFanOutRequest();
-      const needsTick = progress.takeTickRequest();
-      const isForRelease = progress.takeReleaseRequest();
+      const isForAll = progress.wakeups.takeFanOutRequest();
+      const needsTick = progress.wakeups.takeTickRequest();
+      const isForRelease = progress.wakeups.takeReleaseRequest();
       const hadLeftRecords = this.#fanOut.hasLeftRecords;
       if (isForAll) this.durable?.hurry();
       if (isForAll || isForRelease) this.#pump(isForAll);
@@ -580,10 +581,11 @@ export class Replicator {
     for (const [id, { sender }] of this.#peers) sender.whenApplied(() => applied.add(id));
     const lacksWrites = (id: string): boolean =>
       (!applied.has(id) && this.#peers.get(id)?.sender.idle === false) ||
-      (!progress.isSkewExceeded && this.#hints.hasBelow(id, this.#clockMonitor.minFutureVersion));
+      (!progress.clocks.isSkewExceeded &&
+        this.#hints.hasBelow(id, this.#clockMonitor.minFutureVersion));
     const lagging = (): string[] =>
       view.inSyncPeerIds.filter(
-        (id) => view.isAlive(id) && progress.canAcknowledge(id) && lacksWrites(id),
+        (id) => view.isAlive(id) && progress.peers.canAcknowledge(id) && lacksWrites(id),
       );
     while (lagging().length > 0 && clock.monotonicMs() < endMs) await sleep(timers, MAX_TICK_MS);
     const peers = lagging();
@@ -616,6 +618,6 @@ export class Replicator {
       if (this.#hintStore.isPersistent) peer.sender.dropAll();
     }
     this.#hintStore.close();
-    this.#deps.progress.wakeReplicator();
+    this.#deps.progress.wakeups.wakeReplicator();
   }
 }

@@ -5,7 +5,7 @@
 import type { Config } from '../config/config.js';
 import { PositionTable } from '../persistence/wal/positionTable.js';
 import { createSampleBuffer } from './rebalance/requestSampler.js';
-import { ReplicationProgress } from './replication/replicationProgress.js';
+import { ReplicationProgress } from './shared/replicationProgress.js';
 import {
   createCredentials,
   deserializeCredentials,

@@ -2,12 +2,12 @@
 
 import { MS_PER_S } from '../base/durations.js';
 import type { PeerLag } from '../cluster/replication/peerLag.js';
-import type { ReplicationProgress } from '../cluster/replication/replicationProgress.js';
 import type { Replicator } from '../cluster/replicator.js';
+import type { ReplicationProgress } from '../cluster/shared/replicationProgress.js';
 import { type Family, perItem, prefixed, scalar } from './family.js';
 
 /** Clock skew relative to the peers, and the recovery state of this replica. */
-export function clockFamilies(clocks: ReplicationProgress): Family[] {
+export function clockFamilies({ clocks, replicaState }: ReplicationProgress): Family[] {
   return [
     scalar(
       'orlop_clock_skew_seconds',
@@ -27,7 +27,7 @@ export function clockFamilies(clocks: ReplicationProgress): Family[] {
     scalar(
       'orlop_replica_recovering',
       '1 if this replica may have lost writes and does not count for quorum reads',
-      clocks.replicaState.isRecovering ? 1 : 0,
+      replicaState.isRecovering ? 1 : 0,
     ),
   ];
 }

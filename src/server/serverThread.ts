@@ -13,9 +13,9 @@ import type { Runtime } from '../base/runtime.js';
 import { sleep, type Timer, type Timers } from '../base/timers.js';
 import { RequestSampler } from '../cluster/rebalance/requestSampler.js';
 import type { DirectOptions } from '../cluster/replication/directStream.js';
-import type { ReplicationProgress } from '../cluster/replication/replicationProgress.js';
 import { MessageBarrier } from '../cluster/requests/delivery/messageBarrier.js';
 import { ReplicaChecks } from '../cluster/requests/delivery/replicaChecks.js';
+import type { ReplicationProgress } from '../cluster/shared/replicationProgress.js';
 import type { SharedClusterState } from '../cluster/sharedClusterState.js';
 import type { ConnectStrong } from '../cluster/strong/keyspace.js';
 import { controlService } from '../cluster/transport/controlLink.js';
@@ -173,7 +173,7 @@ export class ServerThread implements ExchangeHost {
       new Forwarder({
         self: () => cluster.self,
         isUnreachable: (id) => cluster.isUnreachable(id),
-        isBusy: (id) => clusterState.progress.isBusy(id, cluster.self),
+        isBusy: (id) => clusterState.progress.peers.isBusy(id, cluster.self),
         credentials: clusterState.credentials,
         clock,
         timers,

@@ -5,13 +5,13 @@ import { resyncService } from '../cluster/remote/resyncRequest.js';
 import { type WithholdDeps, withholdService } from '../cluster/remote/withholdRequest.js';
 import { AckCollector } from '../cluster/replication/ackCollector.js';
 import { DirectStream, type DirectStreamDeps } from '../cluster/replication/directStream.js';
-import type { ReplicationProgress } from '../cluster/replication/replicationProgress.js';
 import { Coordinator, type CoordinatorDeps } from '../cluster/requests/coordinator.js';
 import { DurableAcks } from '../cluster/requests/quorum/durableAcks.js';
 import { WriteAcks } from '../cluster/requests/quorum/writeAcks.js';
 import { rejectIncompleteScans } from '../cluster/requests/scanCheck.js';
 import { tokenService } from '../cluster/requests/tokenService.js';
 import { TopologyService } from '../cluster/requests/topologyService.js';
+import type { ReplicationProgress } from '../cluster/shared/replicationProgress.js';
 import type { ConnectStrong } from '../cluster/strong/keyspace.js';
 import { StrongStage, type StrongStageDeps } from '../cluster/strong/stage.js';
 import type { Appender } from '../persistence/wal/appender.js';
@@ -102,10 +102,10 @@ function addReplicatorWakers(pipeline: Pipeline, deps: StagesDeps, progress: Rep
   const { lane, view } = deps;
   // The main thread sends the writes of durable databases.
   const onWrites = (): void => {
-    if (view.durable !== 0) progress.wakeIfAsleep();
+    if (view.durable !== 0) progress.wakeups.wakeIfAsleep();
   };
   pipeline.use(() => new FeedWaker(lane, onWrites));
-  pipeline.use(() => new FeedWaker(lane, () => progress.requestRelease(), BURST_BYTES));
+  pipeline.use(() => new FeedWaker(lane, () => progress.wakeups.requestRelease(), BURST_BYTES));
 }
 
 function createDirectStream(deps: StagesDeps, cluster: NonNullable<StagesDeps['cluster']>) {
@@ -140,7 +140,8 @@ export function buildPipeline(deps: StagesDeps): Pipeline {
   let feeds: readonly FeedReader[] | undefined;
   const wakeReplicator = (): void => {
     feeds ??= deps.store.openFeeds(lane.index, 'peers');
-    if (feeds.some(({ pendingBytes }) => pendingBytes > 0)) cluster?.progress.wakeIfAsleep();
+    if (feeds.some(({ pendingBytes }) => pendingBytes > 0))
+      cluster?.progress.wakeups.wakeIfAsleep();
   };
   const pipeline = new Pipeline({ ...deps, wakeReplicator: cluster && wakeReplicator });
   if (log && deps.tier)

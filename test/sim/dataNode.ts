@@ -10,13 +10,13 @@ import { Rebalancer, type RebalancerDeps } from '../../src/cluster/rebalance/reb
 import type { ClearBaseline } from '../../src/cluster/repair/clusterClear.js';
 import { decodeRepairRequest } from '../../src/cluster/repair/repairMessage.js';
 import type { PeerLag } from '../../src/cluster/replication/peerLag.js';
-import { ReplicationProgress } from '../../src/cluster/replication/replicationProgress.js';
 import { Replicator } from '../../src/cluster/replicator.js';
 import {
   MessageBarrier,
   type MessageBarrierDeps,
 } from '../../src/cluster/requests/delivery/messageBarrier.js';
 import { ReplicaChecks } from '../../src/cluster/requests/delivery/replicaChecks.js';
+import { ReplicationProgress } from '../../src/cluster/shared/replicationProgress.js';
 import { Forwarder } from '../../src/cluster/transport/forwarder.js';
 import { NO_CREDENTIALS } from '../../src/cluster/transport/peerCredentials.js';
 import type { Rpc } from '../../src/cluster/transport/rpc.js';

@@ -206,7 +206,8 @@ export class FullNode implements Process {
     const clusterState = createClusterState(config, { runId, lanes, arenas }, volume.positions);
     this.#clusterState = clusterState ?? fail(new Error('gossip is disabled'));
     simulateWakeups(this.#clusterState.progress, timers);
-    if (volume.log !== undefined) simulateFutex(this.#clusterState.progress.changed, timers);
+    if (volume.log !== undefined)
+      simulateFutex(this.#clusterState.progress.wakeups.changed, timers);
     const shared = { store, clock, timers, random };
     this.#observer = store.openLane(1 + threads);
     this.#strong = this.#createStrongKeyspace();

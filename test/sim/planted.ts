@@ -523,7 +523,7 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
   'generation-ignored': {
     scenario: 'replication',
     file: 'src/cluster/requests/quorum/writeAcks.js',
-    find: 'progress.generation(row) === generations.get(id)',
+    find: 'progress.peers.generation(row) === generations.get(id)',
     replace: 'true',
     description: 'writes dropped from the stream count as acknowledged',
   },
@@ -562,7 +562,7 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
   'watermark-confirmed-early': {
     scenario: 'replication',
     file: 'src/cluster/requests/delivery/readYourWrites.js',
-    find: 'row === undefined ? -1 : progress.ackedRound(row)',
+    find: 'row === undefined ? -1 : progress.peers.ackedRound(row)',
     replace: 'watermark?.round ?? 0',
     description: 'a watermark check succeeds for writes that were never sent',
   },

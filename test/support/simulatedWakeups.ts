@@ -1,30 +1,13 @@
 import type { Futex } from '../../src/base/futex.js';
 import type { Timers } from '../../src/base/timers.js';
-import type { ReplicationProgress } from '../../src/cluster/replication/replicationProgress.js';
+import type { ReplicationProgress } from '../../src/cluster/shared/replicationProgress.js';
 
 /**
  * Delivers the replicator's wake-ups through `timers`. The real ones come from `Atomics.waitAsync`,
  * which never completes while virtual time runs.
  */
 export function simulateWakeups(progress: ReplicationProgress, timers: Timers): void {
-  const waiters: (() => void)[] = [];
-  const notify = progress.wakeReplicator.bind(progress);
-  const requestRelease = progress.requestRelease.bind(progress);
-  const wake = (): void => {
-    for (const waiter of waiters.splice(0)) timers.soon(waiter);
-  };
-  progress.wakeReplicator = (isOnlyDurable) => {
-    notify(isOnlyDurable);
-    wake();
-  };
-  progress.requestRelease = () => {
-    requestRelease();
-    wake();
-  };
-  progress.whenWoken = (wakeCount, callback) => {
-    if (wakeCount === progress.wakeCount) waiters.push(callback);
-    else timers.soon(callback);
-  };
+  simulateFutex(progress.wakeups.wake, timers);
 }
 
 /** The same for a futex whose waiters and notifiers all use this instance. */

@@ -24,7 +24,7 @@ import {
   type RepairSessionOptions,
 } from '../../src/cluster/repair/repairSession.js';
 import { RepairStats } from '../../src/cluster/repair/repairStats.js';
-import { ReplicationProgress } from '../../src/cluster/replication/replicationProgress.js';
+import { ReplicationProgress } from '../../src/cluster/shared/replicationProgress.js';
 import type { RpcHandler } from '../../src/cluster/transport/rpc.js';
 import type { SendRequest } from '../../src/pipeline/scan.js';
 import { ResponseReader } from '../../src/protocol/responseReader.js';

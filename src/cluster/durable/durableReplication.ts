@@ -28,7 +28,7 @@ import { mayTakeOver, type ReplicaSet, replicaSetsOf } from '../../topology/repl
 import { membersOf, type Topology } from '../../topology/topology.js';
 import { topologyDigest } from '../../topology/topologyCodec.js';
 import type { ClusterClear } from '../repair/clusterClear.js';
-import { PHASE, SERVES } from '../replication/durableState.js';
+import { PHASE, SERVES } from '../shared/durableState.js';
 import { Forwarder, type ForwarderDeps } from '../transport/forwarder.js';
 import { RPC_TOPICS, type Rpc } from '../transport/rpc.js';
 import type { DurableContext } from './context.js';
@@ -154,7 +154,7 @@ export class DurableReplication {
     this.#deps = deps;
     const { view, progress, timers, rpc, clusterClear } = deps;
     this.#stepSoon = coalesce(timers, () => this.#step());
-    const isBusy = (id: string): boolean => deps.progress.isBusy(id, view.self);
+    const isBusy = (id: string): boolean => deps.progress.peers.isBusy(id, view.self);
     this.#forwarder = new Forwarder({ ...deps, self: () => view.self, isBusy });
     this.#context = {
       ...deps,
@@ -568,7 +568,7 @@ export class DurableReplication {
     const phase = isSteady ? PHASE.steady : nowMs >= stalledAtMs ? PHASE.stalled : PHASE.changing;
     hasChanged ||= phase !== durable.phase;
     durable.phase = phase;
-    if (hasChanged) progress.invalidateRoutes();
+    if (hasChanged) progress.peers.invalidateRoutes();
     if (phase === PHASE.changing) this.#reviewAtMs = Math.min(this.#reviewAtMs, stalledAtMs);
   }
 

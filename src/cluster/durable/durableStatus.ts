@@ -5,8 +5,8 @@ import { percentOf, timeLeftSuffix } from '../../base/progressMeter.js';
 import { STATUS, statusName } from '../../protocol/status.js';
 import { mayTakeOver, type ReplicaSet, replicaSetsOf } from '../../topology/replicaSets.js';
 import { durableDatabasesOf, type Topology } from '../../topology/topology.js';
-import { PHASE, SERVES } from '../replication/durableState.js';
 import type { NodeContext } from '../replication/nodeContext.js';
+import { PHASE, SERVES } from '../shared/durableState.js';
 import type { Follower } from './follower.js';
 import type { Master } from './master.js';
 

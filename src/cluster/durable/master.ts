@@ -10,7 +10,7 @@
  */
 import { invariant } from '../../base/invariant.js';
 import { hasQuorum, type Quorum, type ReplicaSet } from '../../topology/replicaSets.js';
-import { SERVES } from '../replication/durableState.js';
+import { SERVES } from '../shared/durableState.js';
 import { CatchUp } from './catchUp.js';
 import { type DurableContext, randomId } from './context.js';
 import type { CutReader } from './cutReader.js';

@@ -24,7 +24,7 @@ import { membersOf, NO_DIGEST, type Topology } from '../../topology/topology.js'
 import type { LinkMonitor } from '../membership/linkMonitor.js';
 import type { CatchUpGate } from '../repair/rejoin/catchUpGate.js';
 import type { NodeContext } from '../replication/nodeContext.js';
-import { hasOldTopologyFlag } from '../replication/replicaState.js';
+import { hasOldTopologyFlag } from '../shared/replicaState.js';
 import { RPC_TOPICS, type Rpc } from '../transport/rpc.js';
 import { LEASE_MS, type MasterLease } from './masterLease.js';
 import { confirmationWait, type Wait } from './roleState.js';
@@ -307,7 +307,7 @@ export class MasterHandover {
     if (view.isDemoted || (view.hasConfirmedRoles && replicaState.hasLease(timeMs)))
       flags |= FLAG.serving;
     if (view.hasRejoined) flags |= FLAG.rejoined;
-    if (view.isAlive(id) && progress.canAcknowledge(id) && links.reaches(id))
+    if (view.isAlive(id) && progress.peers.canAcknowledge(id) && links.reaches(id))
       flags |= FLAG.connected;
     const { instanceId } = view;
     const state = replicaState.flags;
@@ -322,7 +322,7 @@ export class MasterHandover {
     const { view, progress } = this.#deps;
     const status = body && decodeHandoverStatus(body);
     if (status === undefined) return undefined;
-    progress.setPeerState(id, status.state);
+    progress.peers.setFlags(id, status.state);
     if (view.memberOf(id) !== undefined && !this.#precedesStop(id, status))
       this.#reports.set(id, status);
     this.refresh();
@@ -381,7 +381,7 @@ export class MasterHandover {
     const hasAgreed =
       this.hasWritesOf(id) && this.#has(id, FLAG.grantsEnded) && this.#deposedMs.size === 0;
     const isDone = view.hasConfirmedRoles ? this.#has(id, FLAG.serving) : hasAgreed;
-    const isWell = !progress.isPeerCatchingUp(id) && progress.canAcknowledge(id);
+    const isWell = !progress.peers.isCatchingUp(id) && progress.peers.canAcknowledge(id);
     const isInformed = this.#announced.get(id) === progress.replicaState.flags;
     return !(isDone && isWell && isInformed && view.isInSync(id) && !view.isStopping(id));
   };

@@ -408,7 +408,7 @@ export class MasterLease {
       const endedForMs = clock.monotonicMs() - start.monotonicMs - LEASE_MS;
       // Two clocks within `--max-skew` of the median differ by at most twice that. After so long,
       // the grant has ended on the clock of every possible successor.
-      if (endedForMs > 2 * progress.maxSkewMs) this.#grants.delete(id);
+      if (endedForMs > 2 * progress.clocks.maxSkewMs) this.#grants.delete(id);
       else if (endedForMs < 0 || timeMs < start.unixMs + LEASE_MS) return false;
     }
     return true;

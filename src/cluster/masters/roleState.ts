@@ -189,7 +189,7 @@ function lostWrites(facts: RoleFacts): Wait | undefined {
 export function shouldStepDown(facts: RoleFacts): boolean {
   const { view, progress, isStopping, canSucceed } = facts;
   if (!view.isMember || view.isDemoted) return false;
-  if (!isStopping && !progress.isSkewExceeded && !lacksWrites(facts)) return false;
+  if (!isStopping && !progress.clocks.isSkewExceeded && !lacksWrites(facts)) return false;
   const canVote = (id: string): boolean => view.isAlive(id) && !progress.isReadOnly(id, view.self);
   if (view.isIsolated || !canVote(view.self) || !view.isMajority(canVote)) return false;
   // If a majority is stopping or gone, the successors could get no lease. A demotion would then
@@ -210,7 +210,7 @@ export function shouldStepDown(facts: RoleFacts): boolean {
  */
 export function servesUntilDemoted(facts: RoleFacts): boolean {
   const { view, progress } = facts;
-  if (view.hasPrimaries || view.durable !== 0 || progress.isSkewExceeded) return false;
+  if (view.hasPrimaries || view.durable !== 0 || progress.clocks.isSkewExceeded) return false;
   return !lacksWrites(facts);
 }
 
@@ -261,7 +261,7 @@ function neededPeers({ view, ownGroups }: RoleFacts): string[] {
 export function waitBeforeCatchUp(facts: RoleFacts): Wait | undefined {
   const { view, isStopping, progress, isBroken } = facts;
   if (isStopping) return { waitsFor: 'shutdown' };
-  if (progress.isSkewExceeded) return { waitsFor: 'clock' };
+  if (progress.clocks.isSkewExceeded) return { waitsFor: 'clock' };
   if (progress.replicaState.isReadOnly) return { waitsFor: 'disk' };
   const peers = neededPeers(facts);
   return (

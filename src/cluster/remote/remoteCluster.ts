@@ -18,7 +18,7 @@ import { ClusterView } from '../../topology/view.js';
 import { ReadNotifier } from '../repair/readNotifier.js';
 import type { OutboxLimits } from '../replication/outbox.js';
 import { dividedOutboxLimits } from '../replication/peerState.js';
-import type { ReplicationProgress } from '../replication/replicationProgress.js';
+import type { ReplicationProgress } from '../shared/replicationProgress.js';
 import { Forwarder } from '../transport/forwarder.js';
 import { Backlog, type BacklogDeps } from './backlog.js';
 import { type Doubt, firstVersionOf } from './forgetting.js';
@@ -37,7 +37,7 @@ export interface RemoteClusterDeps
     Pick<RemoteMemberDeps, 'clocks'> {
   /** The name of the local cluster. */
   readonly localName: string;
-  readonly progress: Pick<ReplicationProgress, 'maxVersionLeadMs' | 'requestTick' | 'replicaState'>;
+  readonly progress: Pick<ReplicationProgress, 'clocks' | 'wakeups' | 'replicaState'>;
   readonly store: ResyncDeps['store'] &
     GapsDeps['store'] &
     Pick<Store, 'highestEvictedVersion' | 'distrustRemoteCopies'>;
@@ -283,7 +283,7 @@ export class RemoteCluster {
         if (isUp) this.#resync.schedule(id);
         // A node that failed may have delivered its last writes only to its own cluster.
         else this.#resync.scheduleAll();
-        progress.requestTick();
+        progress.wakeups.requestTick();
       },
       onBacklogEnd: (id) => this.#onBacklogEnd(id),
       doubtAbout: (id) => this.#doubtAbout(id),

@@ -28,7 +28,7 @@ import { isAmong, selectByOwners } from '../repair/keySelection.js';
 import { type TransferDeps, transfer } from '../repair/transfer.js';
 import type { NodeContext } from '../replication/nodeContext.js';
 import { decodeReplicaResponse, quorumPeekRequest } from '../replication/replicaRequests.js';
-import type { ReplicationProgress } from '../replication/replicationProgress.js';
+import type { ReplicationProgress } from '../shared/replicationProgress.js';
 import type { Forwarder } from '../transport/forwarder.js';
 import { type Doubt, forgetPage } from './forgetting.js';
 import type { RemoteContacts } from './remoteContacts.js';
@@ -37,7 +37,7 @@ import { withholdRequest } from './withholdRequest.js';
 export interface ResyncDeps extends Omit<NodeContext, 'progress'> {
   /** The name of the remote cluster. */
   readonly name: string;
-  readonly progress: Pick<ReplicationProgress, 'maxVersionLeadMs'>;
+  readonly progress: Pick<ReplicationProgress, 'clocks'>;
   readonly store: Pick<Store, 'clearVersions' | 'isRejectingWrites' | 'hasEvicted'>;
   readonly maxValueBytes: number;
   readonly sendLocalBatch: SendBatch;
@@ -339,7 +339,7 @@ export class Resync {
     const itemsBefore = this.stats.items;
     const deps: TransferDeps = {
       ...this.#deps,
-      maxSkewMs: progress.maxVersionLeadMs(clock.nowMs()),
+      maxSkewMs: progress.clocks.maxVersionLeadMs(clock.nowMs()),
       isDurable: (key) => view.isDurable(key),
       onUnreadable: () => pass.unreadableKeys++,
       source: this.#storeOf(member),

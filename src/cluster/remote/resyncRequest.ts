@@ -10,7 +10,7 @@ import { requestFrame } from '../../protocol/request.js';
 import { responseMessage } from '../../protocol/response.js';
 import { STATUS } from '../../protocol/status.js';
 import { OP_CHECK_RESYNC, OP_RESYNC } from '../../protocol/wire.js';
-import type { ReplicationProgress } from '../replication/replicationProgress.js';
+import type { ReplicationProgress } from '../shared/replicationProgress.js';
 
 const keyOf = (cluster: string, id: string): Uint8Array => Buffer.from(`${cluster}/${id}`);
 const bitOf = (key: Uint8Array): number => 1 << (slotOf(key) % 32);

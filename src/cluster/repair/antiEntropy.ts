@@ -300,8 +300,9 @@ export class RepairScheduler {
   /** Schedules a repair if a read-your-writes request is waiting for writes the peer dropped. */
   #checkRepairRequest(id: string): void {
     const { progress } = this.#deps;
-    const row = progress.rowOf(id);
-    if (row !== undefined && !this.#migrating && progress.takeRepairRequest(row)) this.schedule(id);
+    const row = progress.peers.rowOf(id);
+    if (row !== undefined && !this.#migrating && progress.peers.takeRepairRequest(row))
+      this.schedule(id);
   }
 
   /** Repairs from a peer, and records which of its stream generations that covers. */
@@ -310,8 +311,8 @@ export class RepairScheduler {
     const { client, operations, record } = this;
     const isTriggered = peer.dueMs !== NEVER;
     peer.dueMs = NEVER;
-    const row = progress.rowOf(id) ?? interrupt();
-    const run = progress.runIdOf(row);
+    const row = progress.peers.rowOf(id) ?? interrupt();
+    const run = progress.peers.runIdOf(row);
     const stream = yield* client.checkWatermark(id, { id, run, round: 0, timeMs: 0 });
     const beganMs = clock.monotonicMs();
     // Repair does not cover partitions that are migrating to this node.
@@ -328,7 +329,7 @@ export class RepairScheduler {
     const report = yield* operations.repair(plan, {
       ...(isPeriodic && { cursor: peer.cursor, maxEqualKeys: PERIODIC_KEYS / this.#peers.size }),
       unclearLeaves: peer.unclearLeaves,
-      maxSkewMs: progress.maxVersionLeadMs(clock.nowMs()),
+      maxSkewMs: progress.clocks.maxVersionLeadMs(clock.nowMs()),
       // The peer may have been demoted since the session began.
       shouldContinue: () => view.canRepairFrom(id) && !(isPeriodic && this.#isAwaited),
     });
@@ -345,8 +346,8 @@ export class RepairScheduler {
     if (beganMs < record.lostDataMs) interrupt();
     record.add(id, { beganMs, hasAll, wasPeerRecovering: plan.status.isRecovering });
     if (!hasAll) return;
-    if (stream !== undefined && progress.runIdOf(row) === run && coversAll)
-      progress.setRepairedGeneration(row, stream.generation);
+    if (stream !== undefined && progress.peers.runIdOf(row) === run && coversAll)
+      progress.peers.setRepairedGeneration(row, stream.generation);
     this.recoveryGate.evaluate();
   }
 

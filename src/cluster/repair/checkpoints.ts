@@ -102,7 +102,7 @@ export class Checkpoints {
 
   /** By how much the version of a write may lie before its arrival. */
   get #marginMs(): number {
-    return VERSION_MARGIN_MS + 2 * this.#deps.progress.maxSkewMs;
+    return VERSION_MARGIN_MS + 2 * this.#deps.progress.clocks.maxSkewMs;
   }
 
   get epoch(): number {
@@ -205,7 +205,7 @@ export class Checkpoints {
     const { generation } = (yield* client.checkWatermark(id, current)) ?? interrupt();
     if (
       current.run === run &&
-      progress.isRepaired(progress.rowOf(id) ?? interrupt(), run, generation)
+      progress.peers.isRepaired(progress.peers.rowOf(id) ?? interrupt(), run, generation)
     )
       return;
     // While the peer keeps dropping writes, a repair would only add to the overload.

@@ -162,7 +162,7 @@ export class Forgetting {
     const isWitness = (id: string): boolean =>
       id !== peer &&
       client.isConnected(id) &&
-      !progress.isPeerCatchingUp(id) &&
+      !progress.peers.isCatchingUp(id) &&
       !gap.sharedWith.includes(id);
     for (const id of view.inSyncPeerIds.filter(isWitness)) {
       const held = [...doubtful].filter((it) => isAmong(view.groupsOf(keyOf(it))[0], id));

@@ -165,13 +165,13 @@ export class RepairOperations {
   #runSession({ maxSkewMs, waitsForRoom, ...options }: SessionOptions): Task<RepairReport> {
     const { client, progress, hasLocalClears } = this.#deps;
     const { peer } = options;
-    const row = progress.rowOf(peer) ?? interrupt();
-    const run = progress.runIdOf(row);
+    const row = progress.peers.rowOf(peer) ?? interrupt();
+    const run = progress.peers.runIdOf(row);
     // Cursors and checkpoints hold for one run of the peer.
     const shouldContinue = (): boolean =>
       !this.#isStopped &&
       client.isConnected(peer) &&
-      progress.runIdOf(row) === run &&
+      progress.peers.runIdOf(row) === run &&
       !hasLocalClears?.() &&
       options.shouldContinue();
     const limits = {

@@ -22,7 +22,7 @@ import {
 import type { NoticeBuffer } from '../../store/readNotices.js';
 import type { ClusterView } from '../../topology/view.js';
 import { fenceOf } from '../replication/epochFence.js';
-import type { ReplicationProgress } from '../replication/replicationProgress.js';
+import type { ReplicationProgress } from '../shared/replicationProgress.js';
 import { execute, noticeFrame, type SendBatch, selectByStatus } from './batches.js';
 import { RecordFetcher } from './recordFetcher.js';
 

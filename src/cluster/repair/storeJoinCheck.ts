@@ -15,7 +15,7 @@ import type { Store } from '../../store/store.js';
 import type { JoinCheck, JoinCheckRequest } from '../metadata/joinCheck.js';
 import type { NodeContext } from '../replication/nodeContext.js';
 import { replicatedClearRequest } from '../replication/replicaRequests.js';
-import type { ReplicaState } from '../replication/replicaState.js';
+import type { ReplicaState } from '../shared/replicaState.js';
 import type { ClusterClear } from './clusterClear.js';
 
 export interface StoreJoinCheckDeps

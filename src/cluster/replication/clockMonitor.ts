@@ -79,14 +79,14 @@ export class ClockMonitor {
   get minFutureVersion(): bigint {
     const { clock, progress } = this.#deps;
     const nowMs = clock.nowMs();
-    return firstVersionAfter(nowMs + progress.maxVersionLeadMs(nowMs));
+    return firstVersionAfter(nowMs + progress.clocks.maxVersionLeadMs(nowMs));
   }
 
   /** How a wrong clock currently impairs this node, if it does. Follows the node's name. */
   get issue(): string | undefined {
     const { clock, progress } = this.#deps;
-    if (progress.isSkewExceeded)
-      return `rejects writes: its clock is off by ${Math.abs(progress.skewMs)} ms`;
+    if (progress.clocks.isSkewExceeded)
+      return `rejects writes: its clock is off by ${Math.abs(progress.clocks.skewMs)} ms`;
     return clock.monotonicMs() - this.#lastRejectionMs < REJECTION_REPORT_MS
       ? 'rejects replicated writes with future timestamps: the clocks of the nodes disagree'
       : undefined;
@@ -128,20 +128,20 @@ export class ClockMonitor {
     // A pause between the readings of the two clocks would look like skew.
     if (clock.monotonicMs() - monotonicMs > MAX_READING_GAP_MS) return;
     const skewMs = Math.round(this.#skew.skewMs(nowMs, monotonicMs));
-    progress.setClusterTime(nowMs - skewMs, monotonicMs);
-    progress.setSkew(skewMs);
-    progress.setClockSpread(this.#skew.spreadMs(nowMs, monotonicMs));
-    if (this.#isSkewExceeded === progress.isSkewExceeded) return;
+    progress.clocks.setClusterTime(nowMs - skewMs, monotonicMs);
+    progress.clocks.setSkew(skewMs);
+    progress.clocks.setClockSpread(this.#skew.spreadMs(nowMs, monotonicMs));
+    if (this.#isSkewExceeded === progress.clocks.isSkewExceeded) return;
     this.#isSkewExceeded = !this.#isSkewExceeded;
     const message = this.#isSkewExceeded
       ? 'clock skew exceeds the limit; rejecting writes'
       : 'clock skew is within the limit again; accepting writes';
-    log.warn({ skewMs, maxSkewMs: progress.maxSkewMs }, message);
+    log.warn({ skewMs, maxSkewMs: progress.clocks.maxSkewMs }, message);
     if (!this.#isSkewExceeded) repairAll();
   }
 
   #checkRejections(monotonicMs: number): void {
-    const { futureWritesRejected } = this.#deps.progress;
+    const { futureWritesRejected } = this.#deps.progress.clocks;
     if (futureWritesRejected === this.#rejectedWrites) return;
     this.#rejectedWrites = futureWritesRejected;
     this.#lastRejectionMs = monotonicMs;
@@ -152,11 +152,12 @@ export class ClockMonitor {
   #acceptVersion(version: bigint, peerMs: number, rttMs: number): void {
     const { clock, progress, store, log, repairAll } = this.#deps;
     const nowMs = clock.nowMs();
-    if (Math.abs(peerMs - (nowMs - rttMs / 2)) > progress.maxSkewMs + rttMs / 2) return;
+    if (Math.abs(peerMs - (nowMs - rttMs / 2)) > progress.clocks.maxSkewMs + rttMs / 2) return;
     const leadMs = versionTimeMs(version) - nowMs;
     // Within twice the limit, the version may come from a clock that is merely within the limit.
-    const wasRejected = leadMs > progress.maxVersionLeadMs(nowMs) + progress.maxSkewMs;
-    progress.raisePeerVersionTime(versionTimeMs(version));
+    const wasRejected =
+      leadMs > progress.clocks.maxVersionLeadMs(nowMs) + progress.clocks.maxSkewMs;
+    progress.clocks.raisePeerVersionTime(versionTimeMs(version));
     store.observeVersion(version);
     if (!wasRejected) return;
     log.warn({ leadMs }, 'a peer holds versions from a clock that was ahead; accepting them');
@@ -175,7 +176,7 @@ export class ClockMonitor {
       if (peerMs === undefined || rttMs > POLL_TIMEOUT_MS) return done(undefined);
       done(Number(peerMs));
       // A sample is off by up to half its round trip, which must stay well within the limit.
-      if (rttMs <= progress.maxSkewMs)
+      if (rttMs <= progress.clocks.maxSkewMs)
         this.#skew.addSample(member.id, Number(peerMs), sentMs, receivedMs);
       const highest = response && decodeU64(response.body());
       if (highest !== undefined) this.#acceptVersion(highest, Number(peerMs), rttMs);

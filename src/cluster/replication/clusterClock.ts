@@ -18,7 +18,7 @@ import type { NodeContext } from './nodeContext.js';
 export interface ClusterClockDeps extends Pick<NodeContext, 'clock' | 'timers'> {
   readonly store: Pick<Store, 'expiryHorizon'>;
   readonly positions: Pick<PositionTable, 'horizonMs'>;
-  readonly progress: Pick<NodeContext['progress'], 'maxSkewMs'>;
+  readonly progress: Pick<NodeContext['progress'], 'clocks'>;
   readonly view: Pick<NodeContext['view'], 'peerIds' | 'inSyncPeerIds' | 'isDemoted'>;
 }
 
@@ -75,7 +75,7 @@ export class ClusterClock {
       return;
     }
     const passedMs = offsetsMs.toSorted((a, b) => b - a)[majority - 1] as number;
-    const agreeing = offsetsMs.filter((it) => Math.abs(it - passedMs) <= progress.maxSkewMs);
+    const agreeing = offsetsMs.filter((it) => Math.abs(it - passedMs) <= progress.clocks.maxSkewMs);
     this.#offsetMs = passedMs;
     this.#isAgreed = agreeing.length >= majority;
   }

@@ -4,8 +4,8 @@
  */
 import { isOwnerIn } from '../../topology/topology.js';
 import type { ClusterView } from '../../topology/view.js';
-import type { ReplicaState } from './replicaState.js';
-import type { ReplicationProgress } from './replicationProgress.js';
+import type { ReplicaState } from '../shared/replicaState.js';
+import type { ReplicationProgress } from '../shared/replicationProgress.js';
 
 export type ReplicaStates = Pick<ReplicationProgress, 'replicaState' | 'isReadOnly'>;
 

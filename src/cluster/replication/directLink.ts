@@ -11,14 +11,14 @@ import { ID_AT } from '../../protocol/wire.js';
 import { STREAM_SUFFIX } from '../../security/principal.js';
 import type { Member } from '../../topology/topology.js';
 import type { ClusterView } from '../../topology/view.js';
+import type { ReplicationProgress } from '../shared/replicationProgress.js';
 import type { PeerCredentials } from '../transport/peerCredentials.js';
 import { createWebSocketLink, type Link, type LinkFactory } from '../transport/peerLink.js';
 import { hurryFence } from './epochFence.js';
-import type { ReplicationProgress } from './replicationProgress.js';
 
 export interface DirectLinkDeps extends Pick<Runtime, 'timers' | 'random'> {
   readonly view: ClusterView;
-  readonly progress: Pick<ReplicationProgress, 'isBusy'>;
+  readonly progress: Pick<ReplicationProgress, 'peers'>;
   readonly credentials: PeerCredentials;
   readonly makeLink?: LinkFactory | undefined;
   /** The peer has responded, and has applied all of those writes. */
@@ -75,7 +75,7 @@ export class DirectLink {
       port,
       name: `peer ${view.self}${STREAM_SUFFIX}`,
       expected: () => view.memberOf(id),
-      isPeerBusy: () => progress.isBusy(id, view.self),
+      isPeerBusy: () => progress.peers.isBusy(id, view.self),
       onUp: (send, _, maxFrameBytes = Number.POSITIVE_INFINITY) => {
         this.#send = send;
         this.#maxFrameBytes = maxFrameBytes;

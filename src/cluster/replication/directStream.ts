@@ -24,6 +24,8 @@ import type { WriteSink } from '../../pipeline/stages/handOver.js';
 import { STATUS } from '../../protocol/status.js';
 import type { FeedReader } from '../../store/feedReader.js';
 import type { ClusterView } from '../../topology/view.js';
+import { hasReached } from '../shared/feedShares.js';
+import type { ReplicationProgress } from '../shared/replicationProgress.js';
 import {
   DIRECT_FRAME_BYTES,
   DirectLink,
@@ -32,11 +34,9 @@ import {
   type Turn,
 } from './directLink.js';
 import { unhurriedFenceOf } from './epochFence.js';
-import { hasReached } from './feedShares.js';
 import { OwnerRoutes } from './ownerRoutes.js';
 import { ProgressPoller } from './progressPoller.js';
 import { encodeReplicatedWrite } from './replicatedWrite.js';
-import type { ReplicationProgress } from './replicationProgress.js';
 
 export type DirectLinks = Omit<DirectLinkDeps, 'view' | 'progress' | 'onApplied' | 'onFailure'>;
 
@@ -147,11 +147,11 @@ export class DirectStream implements WriteSink {
     if (this.#needsFanOut) return this.#awaitFanOut(this.#positions(), done);
     if (lacksOwner) {
       this.#leave();
-      progress.wakeIfAsleep();
+      progress.wakeups.wakeIfAsleep();
       return true;
     }
     if (this.#oldestOwed() === undefined) this.#confirm();
-    if (progress.shares.readsAll) progress.wakeIfAsleep();
+    if (progress.shares.readsAll) progress.wakeups.wakeIfAsleep();
     return true;
   }
 
@@ -192,9 +192,10 @@ export class DirectStream implements WriteSink {
   #hasGap(link: DirectLink): boolean {
     if (link.gap === undefined) return false;
     const { progress, firstFeedIndex } = this.#deps;
-    const row = progress.rowOf(link.member.id);
+    const row = progress.peers.rowOf(link.member.id);
     if (row === undefined) return true;
-    if (!link.gap.every((it, n) => progress.hasApplied(row, firstFeedIndex + n, it))) return true;
+    if (!link.gap.every((it, n) => progress.peers.hasApplied(row, firstFeedIndex + n, it)))
+      return true;
     link.gap = undefined;
     return false;
   }
@@ -245,7 +246,7 @@ export class DirectStream implements WriteSink {
   #put(link: DirectLink, feed: FeedReader, turn: Turn, nowMs: number): void {
     if (!link.isUp || (link.count === 0 && link.isSlow)) {
       // If the fan-out has a connection, it can still send the write before its answer.
-      this.#needsFanOut ||= !link.isUp && this.#deps.progress.canAcknowledge(link.member.id);
+      this.#needsFanOut ||= !link.isUp && this.#deps.progress.peers.canAcknowledge(link.member.id);
       this.#missed.add(link);
       return;
     }
@@ -313,7 +314,7 @@ export class DirectStream implements WriteSink {
   #giveUp(): void {
     this.#markGaps();
     this.#leave();
-    this.#deps.progress.wakeReplicator();
+    this.#deps.progress.wakeups.wakeReplicator();
   }
 
   #awaitFanOut(positions: readonly number[], done: Confirm): false {

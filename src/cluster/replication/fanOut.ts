@@ -17,7 +17,7 @@
 import { databaseOf, isInMask } from '../../base/databases.js';
 import type { FeedReader } from '../../store/feedReader.js';
 import type { BatchSink, FeedSorter } from '../../store/feedSorter.js';
-import { hasReached } from './feedShares.js';
+import { hasReached } from '../shared/feedShares.js';
 import type { NodeContext } from './nodeContext.js';
 import { OwnerRoutes } from './ownerRoutes.js';
 import { TOMBSTONE_GRACE_MS } from './replicatedWrite.js';
@@ -115,7 +115,7 @@ export class FanOut {
   stop(): void {
     const { progress } = this.#deps;
     progress.shares.isOpen = false;
-    progress.changed.notify();
+    progress.wakeups.changed.notify();
   }
 
   /** See `SentRecords`, like the next one. */
@@ -163,7 +163,7 @@ export class FanOut {
       if (sender.idle) this.#advanceIdlePeer(row);
       sender.flush();
       sender.tick(nowMs);
-      this.#deps.progress.setCopying(row, sender.isCopying);
+      this.#deps.progress.peers.setCopying(row, sender.isCopying);
     }
     this.#publishTaken();
     return more || (mustRead && hasEarlierRound && this.#round === undefined);
@@ -191,14 +191,14 @@ export class FanOut {
       this.#completedRound,
       this.durable?.deliveredRound(id) ?? Number.POSITIVE_INFINITY,
     );
-    if (progress.ackedRound(row) >= round) return;
-    const generation = progress.generation(row);
+    if (progress.peers.ackedRound(row) >= round) return;
+    const generation = progress.peers.generation(row);
     if (this.#awaited.get(sender) === generation) return;
     this.#awaited.set(sender, generation);
     sender.whenApplied(() => {
       // If writes were dropped meanwhile, the generation differs and a newer wait may be pending.
       if (this.#awaited.get(sender) === generation) this.#awaited.delete(sender);
-      if (progress.ackedRound(row) < round) progress.setAckedRound(row, round);
+      if (progress.peers.ackedRound(row) < round) progress.peers.setAckedRound(row, round);
       // A round that has ended meanwhile would otherwise wait for the next tick.
       this.#awaitRound(id, row, sender);
     });
@@ -256,19 +256,19 @@ export class FanOut {
 
   /** A pending write may be waiting for a record that was withheld, so invalidate all positions. */
   #markAllDropped(): void {
-    for (const { row } of this.#deps.peers.values()) this.#deps.progress.markDropped(row);
+    for (const { row } of this.#deps.peers.values()) this.#deps.progress.peers.markDropped(row);
   }
 
   /** Advances each peer's position once it has applied everything read so far. */
   #trackPosition(feedIndex: number, position: number): void {
     const { progress, peers } = this.#deps;
     for (const { row, sender } of peers.values()) {
-      if (progress.lagBytes(row, feedIndex, position) > LAG_MAX_BYTES)
+      if (progress.peers.lagBytes(row, feedIndex, position) > LAG_MAX_BYTES)
         this.#fastForward(row, sender);
       const fastForward = this.#fastForwards.get(sender);
       sender.whenApplied(() => {
         if (this.#fastForwards.get(sender) === fastForward)
-          progress.advance(row, feedIndex, position);
+          progress.peers.advance(row, feedIndex, position);
       }, feedIndex);
     }
   }
@@ -279,10 +279,10 @@ export class FanOut {
    */
   #fastForward(row: number, sender: Sender): void {
     const { progress, feeds } = this.#deps;
-    progress.markDropped(row);
-    this.#fastForwards.set(sender, progress.generation(row));
+    progress.peers.markDropped(row);
+    this.#fastForwards.set(sender, progress.peers.generation(row));
     for (const [feedIndex, { position }] of feeds.entries())
-      progress.advance(row, feedIndex, position);
+      progress.peers.advance(row, feedIndex, position);
   }
 
   /**
@@ -292,8 +292,8 @@ export class FanOut {
   #advanceIdlePeer(row: number): void {
     const { progress, feeds } = this.#deps;
     for (const [feedIndex, { position }] of feeds.entries()) {
-      if (!progress.hasApplied(row, feedIndex, position))
-        progress.advance(row, feedIndex, position);
+      if (!progress.peers.hasApplied(row, feedIndex, position))
+        progress.peers.advance(row, feedIndex, position);
     }
   }
 }

@@ -3,7 +3,7 @@ import type { Logger } from '../../base/logger.js';
 import type { Runtime } from '../../base/runtime.js';
 import type { SendRequest } from '../../pipeline/scan.js';
 import type { ClusterView } from '../../topology/view.js';
-import type { ReplicationProgress } from './replicationProgress.js';
+import type { ReplicationProgress } from '../shared/replicationProgress.js';
 
 export interface NodeContext extends Runtime {
   readonly log: Logger;

@@ -2,6 +2,7 @@
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import type { Member } from '../../topology/topology.js';
 import type { ClusterView } from '../../topology/view.js';
+import { NO_RUN_ID } from '../shared/peerRows.js';
 import { createWebSocketLink, type LinkFactory } from '../transport/peerLink.js';
 import type { ClockMonitor } from './clockMonitor.js';
 import type { LostWrites } from './lostWrites.js';
@@ -9,7 +10,6 @@ import { MemberStream, type MemberStreamDeps } from './memberStream.js';
 import type { NodeContext } from './nodeContext.js';
 import type { OutboxLimits } from './outbox.js';
 import type { ReplicationFailover } from './replicationFailover.js';
-import { NO_RUN_ID } from './replicationProgress.js';
 
 /** Starts anti-entropy repair in either direction. */
 export interface RepairTrigger {
@@ -78,7 +78,7 @@ export class PeerState extends MemberStream {
       link: {
         name: `peer ${view.self}`,
         expected: () => view.memberOf(id),
-        isPeerBusy: () => progress.isBusy(id, view.self),
+        isPeerBusy: () => progress.peers.isBusy(id, view.self),
         onWrongPeer: ({ node, boot }) => {
           log.warn({ peer: id, found: node, boot }, 'unexpected node at the address of a peer');
         },
@@ -88,9 +88,9 @@ export class PeerState extends MemberStream {
         limits,
         fence: (frame, number) => failover.fence(frame, number),
         topologyVersion,
-        onOutdatedTopology: () => progress.markDropped(row),
+        onOutdatedTopology: () => progress.peers.markDropped(row),
         onRejected: (status) => {
-          progress.markDropped(row);
+          progress.peers.markDropped(row);
           log.warn({ peer: id, status }, 'peer permanently rejected a replicated write');
         },
       },
@@ -104,43 +104,43 @@ export class PeerState extends MemberStream {
     const { progress, log, repairs, clocks } = this.#deps;
     const { id } = this.member;
     log.info({ peer: id }, 'connected to a peer');
-    if (run !== undefined && run !== progress.runIdOf(this.row)) {
+    if (run !== undefined && run !== progress.peers.runIdOf(this.row)) {
       // The peer restarted and may have lost the hints it had applied.
       this.hintDispatcher.abandonBatch();
       // Its last writes may have reached only other owners, without gossip noticing the failure.
-      if (progress.runIdOf(this.row) !== NO_RUN_ID) repairs.scheduleAll();
-      progress.setPeerRunId(this.row, run);
+      if (progress.peers.runIdOf(this.row) !== NO_RUN_ID) repairs.scheduleAll();
+      progress.peers.setRunId(this.row, run);
     }
     this.sender.connect(send, maxFrameBytes);
-    progress.setConnected(this.row, true);
+    progress.peers.setConnected(this.row, true);
     // Either side may have missed writes or lost its data.
     repairs.schedule(id);
     clocks.poll(this.member);
     // Hints may be waiting for this peer.
-    progress.requestTick();
+    progress.wakeups.requestTick();
   }
 
   protected onDown(): void {
     this.sender.disconnect();
-    this.#deps.progress.setConnected(this.row, false);
+    this.#deps.progress.peers.setConnected(this.row, false);
   }
 
   protected onResponses(responses: ResponseReader, nowMs: number): void {
     const { progress } = this.#deps;
     const { needsTicks } = this.sender;
-    progress.batchAcks(() => this.sender.receiveAll(responses, nowMs));
-    if (!needsTicks && this.sender.needsTicks) progress.requestTick();
+    progress.wakeups.batchAcks(() => this.sender.receiveAll(responses, nowMs));
+    if (!needsTicks && this.sender.needsTicks) progress.wakeups.requestTick();
   }
 
   protected override deferFutureWrites(frame: Uint8Array, minFutureVersion: bigint): void {
-    this.#deps.progress.markDropped(this.row);
+    this.#deps.progress.peers.markDropped(this.row);
     super.deferFutureWrites(frame, minFutureVersion);
   }
 
   protected onDropped(frames: readonly Uint8Array[]): void {
     const { clock, progress, hintStore, failover } = this.#deps;
     const { id } = this.member;
-    progress.markDropped(this.row);
+    progress.peers.markDropped(this.row);
     hintStore.addFrames(id, frames, clock.monotonicMs());
     failover.onWritesDropped(id);
   }

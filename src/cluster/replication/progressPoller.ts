@@ -31,8 +31,8 @@ export class ProgressPoller {
   #watch(): void {
     const { progress, poll } = this.#deps;
     // Read before polling, so that no change in between is missed.
-    const { value } = progress.changed;
-    if (poll()) progress.changed.waitAsync(value, () => this.#watch());
+    const { value } = progress.wakeups.changed;
+    if (poll()) progress.wakeups.changed.waitAsync(value, () => this.#watch());
     else {
       this.#timer?.cancel();
       this.#timer = undefined;

@@ -61,7 +61,7 @@ export class ReplicationFailover {
       sender.discard();
       hintDispatcher.abandonBatch();
       hints.discardFor(id);
-      progress.markDropped(row);
+      progress.peers.markDropped(row);
     }
   }
 
@@ -82,13 +82,13 @@ export class ReplicationFailover {
     if (peer === undefined) return false;
     let barrier = this.#barriers.get(id);
     // A peer without a connection may have restarted, and then needs the writes made since too.
-    if (barrier?.generation !== generation || !progress.isConnected(peer.row)) {
+    if (barrier?.generation !== generation || !progress.peers.isConnected(peer.row)) {
       barrier = { generation, endVersion: clocks.minFutureVersion, done: undefined };
       this.#barriers.set(id, barrier);
     }
     if (barrier.done === undefined) this.#awaitDelivery(barrier, peer);
     // A wrong clock does not tell which versions are in the future.
-    const hasHints = !progress.isSkewExceeded && hints.hasBelow(id, barrier.endVersion);
+    const hasHints = !progress.clocks.isSkewExceeded && hints.hasBelow(id, barrier.endVersion);
     return barrier.done === true && !hasHints;
   }
 

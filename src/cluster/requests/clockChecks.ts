@@ -31,7 +31,7 @@ export function applyClockChecks(
     deliver(session, responseMessage({ id, opcode, status, ...fields }));
     return true;
   };
-  if (opcode === OP_CLEAR && !session.isPeer && progress.isSkewExceeded)
+  if (opcode === OP_CLEAR && !session.isPeer && progress.clocks.isSkewExceeded)
     return reject(STATUS.UNAVAILABLE);
   if (opcode === OP_CLOCK) {
     if (!session.isPeer) return reject(STATUS.FORBIDDEN);
@@ -40,9 +40,11 @@ export function applyClockChecks(
   }
   if (!session.isPeer) return false;
   const nowMs = clock.nowMs();
-  const limitMs = nowMs + progress.maxVersionLeadMs(nowMs);
+  const limitMs = nowMs + progress.clocks.maxVersionLeadMs(nowMs);
   if (!isFutureWrite(frame, at, limitMs)) return false;
-  progress.countFutureWriteRejected();
+  progress.clocks.countFutureWriteRejected();
+  // The clock monitor polls the peers at once, in case it is this node's clock that is wrong.
+  progress.wakeups.requestTick();
   // All writes of a replication frame share one id, so the version identifies the rejected ones.
   return reject(STATUS.FUTURE_TIMESTAMP, {
     flags: RESPONSE_VERSION,

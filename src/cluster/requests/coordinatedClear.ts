@@ -134,7 +134,7 @@ export class CoordinatedClear {
   #isPlausible(timeMs: number): boolean {
     const { clock, progress } = this.#deps;
     const nowMs = clock.nowMs();
-    return timeMs <= nowMs + progress.maxVersionLeadMs(nowMs) + progress.maxSkewMs;
+    return timeMs <= nowMs + progress.clocks.maxVersionLeadMs(nowMs) + progress.clocks.maxSkewMs;
   }
 
   /** Steps 2 and 3. The core validates the request, and checks the client's permissions. */
@@ -144,7 +144,10 @@ export class CoordinatedClear {
       this.#finish(clear, attempt === 1 ? STATUS.NO_MASTER : STATUS.OUTCOME_UNKNOWN);
       return;
     }
-    const leadMs = Math.min(attempt * LEAD_STEP_MS + 2 * clear.roundTripMs, progress.maxSkewMs);
+    const leadMs = Math.min(
+      attempt * LEAD_STEP_MS + 2 * clear.roundTripMs,
+      progress.clocks.maxSkewMs,
+    );
     const passedMs = clock.monotonicMs() + leadMs;
     store.observeVersion(firstVersionAt(Math.ceil(clock.nowMs() + clear.aheadMs + leadMs)));
     const onResponse: FrameCallback = (response) => {

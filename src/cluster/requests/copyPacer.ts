@@ -31,7 +31,7 @@ export class CopyPacer {
     const round = this.#rounds.length > WINDOW_STEPS ? (this.#rounds.shift() as number) : 0;
     const deadlineMs = clock.monotonicMs() + MAX_WAIT_MS;
     const poll = (): void => {
-      progress.wakeReplicator();
+      progress.wakeups.wakeReplicator();
       if (clock.monotonicMs() >= deadlineMs) this.#missedRound = Math.max(this.#missedRound, round);
       if (this.#isAwaited(round)) timers.after(1, poll);
       else proceed();
@@ -42,8 +42,8 @@ export class CopyPacer {
   #isAwaited(round: number): boolean {
     const { view, progress } = this.#deps;
     return membersOf(view.topology).some(({ id }) => {
-      if (!progress.canAcknowledge(id)) return false;
-      const acked = progress.ackedRound(progress.rowOf(id) ?? 0);
+      if (!progress.peers.canAcknowledge(id)) return false;
+      const acked = progress.peers.ackedRound(progress.peers.rowOf(id) ?? 0);
       return this.#missedRound <= acked && acked < round;
     });
   }

@@ -320,7 +320,7 @@ export class Dispatcher {
     const untilMs = nowMs + request.timeoutMs / 2;
     if (!request.waitsLikeRedis || untilMs <= request.deadlineMs) return;
     const nodes = [view.self, view.masterOf(request.key)?.id ?? view.self];
-    if (nodes.some((id) => progress.isBusy(id, view.self))) request.deadlineMs = untilMs;
+    if (nodes.some((id) => progress.peers.isBusy(id, view.self))) request.deadlineMs = untilMs;
   }
 
   /** Consecutive requests of a session are submitted as one frame again. */

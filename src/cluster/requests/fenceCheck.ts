@@ -20,11 +20,11 @@ import { OP_FENCE, OP_MERGE, REQUEST_OPCODE_AT } from '../../protocol/wire.js';
 import type { Topology } from '../../topology/topology.js';
 import type { ClusterView } from '../../topology/view.js';
 import { decodeFence, type EpochFence } from '../replication/epochFence.js';
-import type { ReplicationProgress } from '../replication/replicationProgress.js';
+import type { ReplicationProgress } from '../shared/replicationProgress.js';
 
 export interface FenceCheckDeps {
   readonly view: ClusterView;
-  readonly progress: Pick<ReplicationProgress, 'markLateWrites'>;
+  readonly progress: Pick<ReplicationProgress, 'wakeups'>;
   readonly deliver: (session: Session, responses: Uint8Array) => void;
 }
 
@@ -51,7 +51,7 @@ export function checkFence(
     deliver(session, responseMessage({ id, opcode: OP_FENCE, status: STATUS.OK }));
   } else if (epoch < topology.epoch) {
     // During a migration, the repair that follows its commit covers late writes.
-    if (topology.previous === undefined) progress.markLateWrites();
+    if (topology.previous === undefined) progress.wakeups.markLateWrites();
     deliver(session, responseMessage({ id, opcode: OP_FENCE, status: STATUS.VERSION_MISMATCH }));
   }
   return end === frame.length ? undefined : frame.subarray(end);

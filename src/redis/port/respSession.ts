@@ -4,7 +4,7 @@ import { copyInto } from '../../base/byteRanges.js';
 import { needsPrefix, PREFIX_BYTES, PREFIX_MARK } from '../../base/databases.js';
 import { invariant } from '../../base/invariant.js';
 import { routingSlotOfName } from '../../base/slot.js';
-import { NO_RUN_ID } from '../../cluster/replication/replicationProgress.js';
+import { NO_RUN_ID } from '../../cluster/shared/peerRows.js';
 import type { ResponseCallback } from '../../pipeline/sessions/localClient.js';
 import { type KillFilter, Session, type Unblocking } from '../../pipeline/sessions/session.js';
 import { isShared } from '../../protocol/bytes.js';

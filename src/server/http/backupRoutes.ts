@@ -8,7 +8,7 @@ import { ALL_DATABASES, DATABASE_RULE, isDatabase } from '../../base/databases.j
 import { messageOf } from '../../base/errors.js';
 import { localBatchSender } from '../../cluster/repair/batches.js';
 import { incompleteReason } from '../../cluster/replication/completeness.js';
-import type { ReplicationProgress } from '../../cluster/replication/replicationProgress.js';
+import type { ReplicationProgress } from '../../cluster/shared/replicationProgress.js';
 import { DataKeys, NO_KEYS } from '../../persistence/disk/encryption.js';
 import { SALT_BYTES } from '../../persistence/format/fileHeader.js';
 import type { RecordCursor } from '../../persistence/format/record.js';
@@ -263,7 +263,7 @@ export class BackupRoutes {
         peers ? mayOutliveDelete(peers, record) : log !== undefined,
       isSelected: restoreSelection(database, prefix),
       isOwn: isPartial ? this.#isOwnItem : undefined,
-      maxSkewMs: progress?.maxVersionLeadMs(clock.nowMs()) ?? STANDALONE_MAX_SKEW_MS,
+      maxSkewMs: progress?.clocks.maxVersionLeadMs(clock.nowMs()) ?? STANDALONE_MAX_SKEW_MS,
       checkMerge: () => mergeRejectionReason(progress, cluster),
       maxFrameBytes: limits.maxFrameBytes,
       keys: this.#keys,

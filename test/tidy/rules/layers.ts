@@ -36,7 +36,7 @@ const LAYERS: readonly (readonly string[])[] = [
   ['src/persistence/compaction', 'src/persistence/backup'],
   ['src/persistence'],
   ['src/pipeline'],
-  ['src/cluster/transport'],
+  ['src/cluster/transport', 'src/cluster/shared'],
   ['src/cluster/discovery'],
   ['src/cluster/membership'],
   ['src/cluster/consensus'],

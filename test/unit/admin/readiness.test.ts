@@ -4,7 +4,7 @@ import {
   notReadyReason,
   recoveryReason,
 } from '../../../src/admin/readiness.js';
-import { ReplicationProgress } from '../../../src/cluster/replication/replicationProgress.js';
+import { ReplicationProgress } from '../../../src/cluster/shared/replicationProgress.js';
 import { nodeStatusOf } from '../../../src/node/serviceNotifier.js';
 import { FAILED, RUNNING, type WalStatus } from '../../../src/persistence/wal/walState.js';
 import { COUNTER, DRAINING, SERVING, SharedState } from '../../../src/pipeline/sharedState.js';
@@ -41,7 +41,7 @@ test('the most serious reason for not being ready is reported, also to systemd',
   sources.cluster.setDown(['b', 'c']);
   expect(report()).toEqual(['NO_MAJORITY', 'waiting for the cluster']);
   expect(notReadyReason(sources, 'NO_MAJORITY')?.code).toBe('RECOVERING');
-  progress.setSkew(501);
+  progress.clocks.setSkew(501);
   expect(report()).toEqual(['CLOCK_SKEW', 'clock skew']);
   walState.status = FAILED;
   expect(report()).toEqual(['DISK_FAILED', 'disk failed']);
@@ -69,7 +69,7 @@ test('merges are rejected if they would not reach the other nodes', () => {
   const multiMaster = viewOf('multi-master');
   multiMaster.setDown(['b', 'c']);
   expect(mergeRejectionReason(progress, multiMaster)).toBeUndefined();
-  progress.setSkew(501);
+  progress.clocks.setSkew(501);
   expect(mergeRejectionReason(progress, multiMaster)).toMatch(/the clock is 501 ms ahead/);
 });
 
@@ -80,8 +80,8 @@ test('a recovering node is not ready while a peer may have more data', () => {
   expect(recoveryReason(progress, view)).toBeUndefined();
   progress.replicaState.setLostWrites(true);
   expect(recoveryReason(progress, view)).toMatch(/may be missing writes/);
-  progress.allocateRow('b');
-  progress.setPeerState('b', 1);
+  progress.peers.allocateRow('b');
+  progress.peers.setFlags('b', 1);
   expect(recoveryReason(progress, view)).toMatch(/may be missing writes/);
   // No reachable peer has more data.
   view.setDown(['c']);
@@ -101,14 +101,14 @@ test('a restarted node is not ready unless all nodes have restarted', () => {
   expect(recoveryReason(progress, view)).toMatch(/may be missing writes/);
   view.setDown([]);
   progress.replicaState.markStarted();
-  progress.allocateRow('b');
-  progress.setPeerState('b', progress.replicaState.flags);
+  progress.peers.allocateRow('b');
+  progress.peers.setFlags('b', progress.replicaState.flags);
   expect(recoveryReason(progress, view)).toMatch(/may be missing writes/);
   // All nodes have restarted.
-  progress.allocateRow('c');
-  progress.setPeerState('c', progress.replicaState.flags);
+  progress.peers.allocateRow('c');
+  progress.peers.setFlags('c', progress.replicaState.flags);
   expect(recoveryReason(progress, view)).toBeUndefined();
-  progress.setPeerState('c', 0);
+  progress.peers.setFlags('c', 0);
   expect(recoveryReason(progress, view)).toMatch(/may be missing writes/);
   progress.replicaState.setCatchingUp(false);
   expect(recoveryReason(progress, view)).toBeUndefined();

@@ -6,9 +6,9 @@ import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { seededRandom } from '../../../src/base/random.js';
 import type { RemoteClusters } from '../../../src/cluster/remote/remoteClusters.js';
 import { decodeRepairRequest } from '../../../src/cluster/repair/repairMessage.js';
-import { ReplicationProgress } from '../../../src/cluster/replication/replicationProgress.js';
 import { Replicator } from '../../../src/cluster/replicator.js';
 import { applyClockChecks } from '../../../src/cluster/requests/clockChecks.js';
+import { ReplicationProgress } from '../../../src/cluster/shared/replicationProgress.js';
 import { Forwarder, type ForwarderDeps } from '../../../src/cluster/transport/forwarder.js';
 import { NO_CREDENTIALS } from '../../../src/cluster/transport/peerCredentials.js';
 import type { Link, PeerLinkDeps } from '../../../src/cluster/transport/peerLink.js';
@@ -130,7 +130,7 @@ function open(
     rig.nowMs = timers.nowMs();
     rig.set(key, 'v');
     leave();
-    progress.wakeIfAsleep();
+    progress.wakeups.wakeIfAsleep();
     timers.runUntilIdle();
     timers.advance(spanMs);
   };
@@ -183,7 +183,7 @@ test('asks peers to repair after writes arrive under an older topology', () => {
   });
   timers.advance(100);
   expect(asked).toEqual([]);
-  progress.markLateWrites();
+  progress.wakeups.markLateWrites();
   timers.advance(100);
   expect(asked).toEqual(['b']);
   replicator.stop();
@@ -251,9 +251,9 @@ describe('an idle replicator', () => {
 
   test('is woken only by the start of a stream of writes, which it batches', () => {
     const { progress, write, sent } = openIdle();
-    const { wakeCount } = progress;
+    const wakeCount = progress.wakeups.wake.value;
     for (let n = 0; n < 1000; n++) write(`key ${n}`, 1);
-    expect(progress.wakeCount - wakeCount).toBe(1);
+    expect(progress.wakeups.wake.value - wakeCount).toBe(1);
     expect(sent).toHaveLength(2 * (1 + 1000 / 10));
   });
 
@@ -262,7 +262,7 @@ describe('an idle replicator', () => {
     const [feed] = rig.store.openFeeds(0, 'peers');
     const housekeeping = vi.spyOn(replicator.repairs, 'tick');
     sent.length = 0;
-    progress.requestTick();
+    progress.wakeups.requestTick();
     for (let ms = 0; ms < 2000; ms++) {
       if (ms % 20 === 19) progress.shares.confirm(0, feed?.head ?? 0, view.topology?.version ?? 0);
       timers.runUntilIdle();
@@ -283,7 +283,7 @@ describe('an idle replicator', () => {
   test('does not sleep on a write that was published during its last tick', () => {
     const { timers, replicator, progress, rig, write, leave, sent } = openIdle();
     write('first', 5);
-    progress.requestTick();
+    progress.wakeups.requestTick();
     timers.runUntilIdle();
     sent.length = 0;
     // This runs after the pump and before the sleep flag is set, so the writer sends no wake-up.
@@ -298,12 +298,12 @@ describe('an idle replicator', () => {
   test('only pumps when a pending write wakes it, and notifies waiting threads once', () => {
     const { timers, replicator, progress, rig, sent } = openIdle();
     const housekeeping = vi.spyOn(replicator.repairs, 'tick');
-    const changeCount = progress.changed.value;
+    const changeCount = progress.wakeups.changed.value;
     rig.set('key', 'v');
-    progress.wakeReplicator();
+    progress.wakeups.wakeReplicator();
     timers.runUntilIdle();
     expect(sent).toHaveLength(2);
-    expect(progress.changed.value - changeCount).toBe(1);
+    expect(progress.wakeups.changed.value - changeCount).toBe(1);
     expect(housekeeping).not.toHaveBeenCalled();
   });
 

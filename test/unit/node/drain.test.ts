@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
 import { seededRandom } from '../../../src/base/random.js';
 import { createSampleBuffer } from '../../../src/cluster/rebalance/requestSampler.js';
-import { ReplicationProgress } from '../../../src/cluster/replication/replicationProgress.js';
 import { WriteAcks } from '../../../src/cluster/requests/quorum/writeAcks.js';
+import { ReplicationProgress } from '../../../src/cluster/shared/replicationProgress.js';
 import type { SharedClusterState } from '../../../src/cluster/sharedClusterState.js';
 import { NO_CREDENTIALS } from '../../../src/cluster/transport/peerCredentials.js';
 import { LAZY_CALL_RUNNER } from '../../../src/node/commandRunner.js';
@@ -103,7 +103,7 @@ test('a stopped thread no longer polls for replica acknowledgements', () => {
   // Peer requests bypass routing, which would reject them: this node has no cluster yet.
   Object.assign(client ?? {}, { principal: PEER });
   const untilMs = timers.monotonicMs() + 100;
-  const generations = progress.generations();
+  const generations = progress.peers.generations();
   const view = { self: 'a', topology: undefined };
   const deps = { progress, view, feedIndexes: [0], heads: () => [1], clock: timers, timers };
   const stream = { hurry: () => 0, reaches: () => false, hasApplied: () => false, onApplied() {} };

@@ -45,7 +45,7 @@ test('a burst of writes wakes the replicator between its ticks, before the feed 
       node.pipeline.submit(client, frameOf(set(n, 'key', Buffer.alloc(MIB / 32))));
       cluster.run();
     }
-    return node.progress.takeReleaseRequest();
+    return node.progress.wakeups.takeReleaseRequest();
   });
   expect(requests).toEqual([false, true, false, true]);
 });

@@ -12,7 +12,7 @@ import { FAILURE_TIMEOUT_MS } from '../../../config/config.js';
 import { membersOf } from '../../../topology/topology.js';
 import type { LinkMonitor } from '../../membership/linkMonitor.js';
 import type { NodeContext } from '../../replication/nodeContext.js';
-import type { ReplicaState } from '../../replication/replicaState.js';
+import type { ReplicaState } from '../../shared/replicaState.js';
 import { DISCOVERY_MS } from './recoveryGate.js';
 import { GRADE, type RepairRecord } from './repairRecord.js';
 
@@ -146,7 +146,9 @@ export class CatchUpGate {
     // A repair that this node made during the cut has not brought the master's later writes.
     const hasCutEnded = view.isDemoted && wasCut.some((id) => !this.#cutFrom.includes(id));
     if (failed.length > 0 || hasCutEnded) this.#restart(nowMs);
-    const unlinked = view.peerIds.filter((id) => !progress.canAcknowledge(id) && isMaster(id));
+    const unlinked = view.peerIds.filter(
+      (id) => !progress.peers.canAcknowledge(id) && isMaster(id),
+    );
     this.#unlinkedSinceMs = new Map(unlinked.map((id) => [id, before.get(id) ?? nowMs]));
   }
 

@@ -23,7 +23,7 @@ import type { RepairStats } from '../repairStats.js';
 
 export interface RollbackDeps extends Pick<NodeContext, 'clock' | 'sendLocal'> {
   readonly client: Pick<RepairClient, 'storeOf'>;
-  readonly progress: Pick<NodeContext['progress'], 'isPeerRecovering'>;
+  readonly progress: { readonly peers: Pick<NodeContext['progress']['peers'], 'isRecovering'> };
   readonly stats: RepairStats;
 }
 
@@ -78,7 +78,8 @@ function* rollBackKey(
   for (const id of successors)
     if (((yield* peek(id, false)).version ?? 0n) >= version) return false;
   // This node and a successor that has since lost its data may have formed the write quorum.
-  if (primary === undefined || successors.some((id) => progress.isPeerRecovering(id))) return false;
+  if (primary === undefined || successors.some((id) => progress.peers.isRecovering(id)))
+    return false;
   const state = superseding(yield* peek(primary, true), version);
   const stores = { source: client.storeOf(primary).send, target: sendLocal };
   const copy = { key, item: state, minVersion: state.version, ...stores, nowMs: clock.nowMs() };

@@ -31,8 +31,8 @@ import {
   purgeRequest,
   quorumPeekRequest,
 } from '../../replication/replicaRequests.js';
-import type { ReplicaState } from '../../replication/replicaState.js';
 import { TOMBSTONE_GRACE_MS } from '../../replication/replicatedWrite.js';
+import type { ReplicaState } from '../../shared/replicaState.js';
 import { hasOffered, keyOf, selectByStatus, versionOf } from '../batches.js';
 import { type MemberGroups, selectByOwners } from '../keySelection.js';
 import type { RepairClient } from '../repairClient.js';

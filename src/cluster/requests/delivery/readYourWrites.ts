@@ -41,7 +41,6 @@ import { STATUS } from '../../../protocol/status.js';
 import { OP_CHECK_WATERMARK, OP_SESSION, RESPONSE_HAS_VALUE } from '../../../protocol/wire.js';
 import type { Member } from '../../../topology/topology.js';
 import { ProgressPoller } from '../../replication/progressPoller.js';
-import type { ReplicationProgress } from '../../replication/replicationProgress.js';
 import {
   decodeWatermarkRequest,
   decodeWatermarkResponse,
@@ -49,6 +48,7 @@ import {
   watermarkRequest,
   watermarkResponse,
 } from '../../replication/watermarkCheck.js';
+import type { ReplicationProgress } from '../../shared/replicationProgress.js';
 import { sendWithFailover } from '../forwarding/hedgedRequest.js';
 import { canReach, type ReplicaAccess } from '../quorum/quorumRead.js';
 import { WatermarkAnnouncer } from './watermarkAnnouncer.js';
@@ -100,7 +100,7 @@ export function latestTimeMs(watermarks: readonly Watermark[]): number {
  * at most twice the maximum skew, so a later time is forged or wrong, and is not waited for.
  */
 export function skewDelayMs(
-  { maxSkewMs }: Pick<ReplicationProgress, 'maxSkewMs'>,
+  { clocks: { maxSkewMs } }: Pick<ReplicationProgress, 'clocks'>,
   timeMs: number,
   nowMs: number,
 ): number {
@@ -144,7 +144,7 @@ export class ReadYourWrites {
     const highestMs = versionTimeMs(clearVersion() - 1n) + 1;
     const nextMs = clock.nowMs() + 1;
     // Versions beyond the maximum skew are left by a wrong clock, and no write can wait for them.
-    const timeMs = highestMs <= nextMs + progress.maxSkewMs ? highestMs : nextMs;
+    const timeMs = highestMs <= nextMs + progress.clocks.maxSkewMs ? highestMs : nextMs;
     return { id: view.self, run: progress.runId, round: progress.round + 1, timeMs };
   }
 
@@ -158,8 +158,8 @@ export class ReadYourWrites {
     const cached = this.#reached.get(id);
     if (cached?.run === run && cached.round >= round) return true;
     const { progress } = this.#deps;
-    const row = progress.rowOf(id);
-    const reached = row === undefined ? 0 : progress.reachedRound(row, run);
+    const row = progress.peers.rowOf(id);
+    const reached = row === undefined ? 0 : progress.peers.reachedRound(row, run);
     if (reached === 0) return false;
     this.#reached.set(id, { run, round: reached });
     return reached >= round;
@@ -270,9 +270,10 @@ export class ReadYourWrites {
 
   #isCurrentRun(watermark: Watermark): boolean {
     const { view, progress } = this.#deps;
-    const row = progress.rowOf(watermark.id);
+    const row = progress.peers.rowOf(watermark.id);
     const isKnownRun =
-      watermark.id === view.self || (row !== undefined && progress.runIdOf(row) === watermark.run);
+      watermark.id === view.self ||
+      (row !== undefined && progress.peers.runIdOf(row) === watermark.run);
     return isKnownRun && !this.#hasEnded(watermark);
   }
 
@@ -319,11 +320,12 @@ export class ReadYourWrites {
     const { progress } = this.#deps;
     if (response?.status === STATUS.NOT_FOUND) this.#markEnded(watermark);
     const result = response && decodeWatermarkResponse(response);
-    const row = progress.rowOf(watermark.id);
+    const row = progress.peers.rowOf(watermark.id);
     if (result === undefined || row === undefined) return;
     // Writes dropped from the stream, or lost with an earlier run, must arrive by repair first.
-    if (!progress.isRepaired(row, watermark.run, result.generation)) progress.requestRepair(row);
-    else progress.raiseReachedRound(row, watermark.run, result.ackedRound);
+    if (!progress.peers.isRepaired(row, watermark.run, result.generation))
+      progress.peers.requestRepair(row);
+    else progress.peers.raiseReachedRound(row, watermark.run, result.ackedRound);
   }
 
   #markEnded(watermark: Pick<Watermark, 'id' | 'run'>): void {
@@ -350,8 +352,8 @@ export class ReadYourWrites {
   /** Waits briefly for a member's writes so far, and reports whether they have all arrived. */
   awaitWritesOf(member: Member, deadlineMs: number, done: (hasAll: boolean) => void): void {
     const { progress } = this.#deps;
-    const row = progress.rowOf(member.id);
-    if (row === undefined || !progress.isConnected(row)) {
+    const row = progress.peers.rowOf(member.id);
+    if (row === undefined || !progress.peers.isConnected(row)) {
       done(false);
       return;
     }
@@ -376,7 +378,7 @@ export class ReadYourWrites {
     }
     const deadlineMs = clock.monotonicMs() + reader.deadlineMs;
     this.#pendingChecks.push({ session, id, check, deadlineMs });
-    progress.wakeReplicator();
+    progress.wakeups.wakeReplicator();
     this.#poller.start();
   }
 
@@ -417,14 +419,14 @@ export class ReadYourWrites {
     if (watermark && watermark.run !== progress.runId) return reject(STATUS.NOT_FOUND);
     const isOutdated = check.topologyVersion < (view.topology?.version ?? 0);
     if (watermark && isOutdated) return reject(STATUS.UNAVAILABLE);
-    const row = progress.rowOf(check.id);
-    const ackedRound = row === undefined ? -1 : progress.ackedRound(row);
-    const known = row !== undefined && progress.runIdOf(row) === runId;
+    const row = progress.peers.rowOf(check.id);
+    const ackedRound = row === undefined ? -1 : progress.peers.ackedRound(row);
+    const known = row !== undefined && progress.peers.runIdOf(row) === runId;
     if (watermark && !(known && ackedRound >= watermark.round))
       return nowMs >= deadlineMs && reject(STATUS.TIMEOUT);
     // The generation counts the times that writes for the peer were dropped instead of sent. It is
     // read after `ackedRound`, so that it includes all drops up to that round.
-    const generation = known ? progress.generation(row) : -1;
+    const generation = known ? progress.peers.generation(row) : -1;
     const current = this.currentWatermark;
     // The peer has forwarded a write, and puts this watermark into the client's token.
     if (watermark === undefined) this.#announcer.onIssued(current);

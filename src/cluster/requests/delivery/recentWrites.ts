@@ -20,7 +20,7 @@ import {
   REQUEST_OPCODE_AT,
 } from '../../../protocol/wire.js';
 import type { Member } from '../../../topology/topology.js';
-import { isAfter } from '../../replication/forwardedWrites.js';
+import { isAfter } from '../../shared/forwardedWrites.js';
 import { hashKey } from '../keyOrder.js';
 import type { ReplicaAccess } from '../quorum/quorumRead.js';
 import { ALL_REPLICAS, replicaCheckRequest } from './replicaChecks.js';
@@ -81,7 +81,7 @@ export class RecentWrites {
   }
 
   #add(id: string): Unconfirmed {
-    const row = this.#deps.progress.rowOf(id) ?? 0;
+    const row = this.#deps.progress.peers.rowOf(id) ?? 0;
     const peer = { row, interval: 0, replicated: this.#replicated(id), isChecking: false };
     this.#unconfirmed.set(id, peer);
     this.#schedule();
@@ -93,7 +93,7 @@ export class RecentWrites {
     const { view, progress, calls } = this.#deps;
     const { opcode, keyAt, valueAt } = firstRequest(request);
     const own = request.subarray(keyAt, valueAt);
-    const row = progress.rowOf(id) ?? 0;
+    const row = progress.peers.rowOf(id) ?? 0;
     const isRecent = (hash: number): boolean =>
       progress.forwardedWrites.mayBeUnreplicated(row, hash);
     if (isRecent(hashSlot(routingSlotOf(view.unsharded, own)))) return true;
@@ -104,7 +104,7 @@ export class RecentWrites {
 
   #replicated(id: string): number | undefined {
     const { progress } = this.#deps;
-    const row = progress.rowOf(id);
+    const row = progress.peers.rowOf(id);
     return row === undefined ? undefined : progress.forwardedWrites.replicatedInterval(row);
   }
 
@@ -136,7 +136,7 @@ export class RecentWrites {
     const request = replicaCheckRequest(run, ALL_REPLICAS);
     unconfirmed.isChecking = true;
     forwarder.request(member, request, clock.monotonicMs() + CHECK_MS.max, (response) => {
-      const row = progress.rowOf(id);
+      const row = progress.peers.rowOf(id);
       unconfirmed.isChecking = false;
       if (response?.status !== STATUS.OK || row === undefined) return;
       progress.forwardedWrites.raiseReplicatedInterval(row, interval);

@@ -173,18 +173,18 @@ export class ReplicaChecks implements Service {
 
   #checkHere(replica: string, done: AwaitedRound['done'], waitMs = ROUND_TIMEOUT_MS): void {
     const { progress, clock, view } = this.#deps;
-    const row = progress.rowOf(replica);
-    if (row === undefined || !progress.canAcknowledge(replica)) {
+    const row = progress.peers.rowOf(replica);
+    if (row === undefined || !progress.peers.canAcknowledge(replica)) {
       done('pending');
       return;
     }
     // Read before the round, so that a confirmation covers all drops up to this generation.
-    const generation = progress.generation(row);
+    const generation = progress.peers.generation(row);
     const round = progress.round + 1;
     if (this.#confirmed.get(replica) === generation) {
       const deadlineMs = clock.monotonicMs() + waitMs;
       this.#awaited.push({ replica, round, generation, deadlineMs, done });
-      progress.wakeReplicator();
+      progress.wakeups.wakeReplicator();
       this.#poller.start();
       return;
     }
@@ -203,10 +203,10 @@ export class ReplicaChecks implements Service {
     const { progress, clock } = this.#deps;
     const nowMs = clock.monotonicMs();
     for (const awaited of this.#awaited.splice(0)) {
-      const row = progress.rowOf(awaited.replica);
-      const isAcked = row !== undefined && progress.ackedRound(row) >= awaited.round;
+      const row = progress.peers.rowOf(awaited.replica);
+      const isAcked = row !== undefined && progress.peers.ackedRound(row) >= awaited.round;
       // Read after the round, so that writes dropped before it are visible.
-      const hasGap = row === undefined || progress.generation(row) !== awaited.generation;
+      const hasGap = row === undefined || progress.peers.generation(row) !== awaited.generation;
       if (isAcked && !hasGap) awaited.done('met');
       else if (hasGap || nowMs >= awaited.deadlineMs) awaited.done('pending');
       else this.#awaited.push(awaited);

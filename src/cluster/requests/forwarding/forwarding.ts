@@ -165,7 +165,8 @@ export class Forwarding {
     const { view, progress, forwarder, clock, timers, reject } = this.#deps;
     const { watermarks = [] } = request.session.tokenState?.token ?? {};
     const timeMs = latestTimeMs(watermarks.filter(({ id }) => id !== target.id));
-    const isPastOnAllClocks = timeMs === 0 || timeMs + 2 * progress.maxSkewMs < clock.nowMs();
+    const isPastOnAllClocks =
+      timeMs === 0 || timeMs + 2 * progress.clocks.maxSkewMs < clock.nowMs();
     if (view.hasPrimaries || isPastOnAllClocks) {
       done();
       return;

@@ -648,7 +648,8 @@ export class SessionRelay {
         const nowMs = clock.monotonicMs();
         const retry = request.toKeyRequest(this.#session, view.unsharded, nowMs);
         const ageMs = nowMs - (request.deadlineMs - request.timeoutMs);
-        if (isChecked) retry.writtenBeforeMs = clock.nowMs() - ageMs - progress.clockSpreadMs;
+        if (isChecked)
+          retry.writtenBeforeMs = clock.nowMs() - ageMs - progress.clocks.clockSpreadMs;
         retries.push(retry);
       } else if (request.state === 'failed') rejected.push(request);
       if (!request.isRead && request.state === 'responded') finished.add(request);

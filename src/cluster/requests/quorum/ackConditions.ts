@@ -84,7 +84,7 @@ export class AckConditions {
     const connected = peers.filter((peer) => canReach(deps, peer));
     const has = (id: string): boolean =>
       id === deps.view.self ||
-      (connected.some((peer) => peer.id === id) && deps.progress.canAcknowledge(id));
+      (connected.some((peer) => peer.id === id) && deps.progress.peers.canAcknowledge(id));
     return {
       owners: () => groups,
       level,
@@ -103,7 +103,7 @@ export class AckConditions {
 
   #takeSample(): StreamSample {
     const { progress, timers } = this.#deps;
-    this.#sample = { generations: progress.generations(), quorum: new Map(), all: new Map() };
+    this.#sample = { generations: progress.peers.generations(), quorum: new Map(), all: new Map() };
     timers.soon(() => {
       this.#sample = undefined;
     });

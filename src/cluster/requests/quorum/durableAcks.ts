@@ -47,7 +47,7 @@ export class DurableAcks implements Stage {
     this.#deps = deps;
     this.#poller = new ProgressPoller({ ...deps, poll: () => this.#release() });
     this.#wakeSoon = coalesceBurst(deps, () => {
-      deps.progress.wakeReplicator(true);
+      deps.progress.wakeups.wakeReplicator(true);
       this.#poller.start();
     });
   }

@@ -103,7 +103,7 @@ function merge(
 ): void {
   const { view, progress, clock } = deps;
   const nowMs = clock.nowMs();
-  const maxTimeMs = nowMs + progress.maxVersionLeadMs(nowMs);
+  const maxTimeMs = nowMs + progress.clocks.maxVersionLeadMs(nowMs);
   if (source?.version === undefined || versionTimeMs(source.version) > maxTimeMs) done(false);
   // The source may have been demoted during the read.
   else if (!view.canRepairFrom(source.id)) done(false);

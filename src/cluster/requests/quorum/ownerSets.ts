@@ -114,7 +114,7 @@ export class OwnerSets {
     reachable.push(...reachable.splice(0, rotation % Math.max(1, reachable.length)));
     const nowMs = clock.monotonicMs();
     const isAvoided = ({ id }: Member): boolean =>
-      nowMs < (this.#avoidedUntilMs.get(id) ?? 0) || progress.isPeerRecovering(id);
+      nowMs < (this.#avoidedUntilMs.get(id) ?? 0) || progress.peers.isRecovering(id);
     return reachable.sort((a, b) => Number(isAvoided(a)) - Number(isAvoided(b)));
   }
 

@@ -206,7 +206,7 @@ class QuorumRead {
     const { view, progress } = this.#deps;
     const mayBeStale = (id: string): boolean =>
       !view.isInSync(id) ||
-      (id === view.self ? progress.replicaState.mayBeStale : progress.isPeerCatchingUp(id));
+      (id === view.self ? progress.replicaState.mayBeStale : progress.peers.isCatchingUp(id));
     return this.#replicas.filter(
       ({ id, version, tombstone }) =>
         version === undefined || tombstone || !mayBeStale(id) || !this.#mayHaveEvicted(version),
@@ -231,7 +231,7 @@ class QuorumRead {
     if (newest?.version === undefined || view.hasPrimaries || this.#read.skipsRepair) return;
     const nowMs = clock.nowMs();
     // A version from a wrong clock must not be spread.
-    if (versionTimeMs(newest.version) > nowMs + progress.maxVersionLeadMs(nowMs)) return;
+    if (versionTimeMs(newest.version) > nowMs + progress.clocks.maxVersionLeadMs(nowMs)) return;
     const { stale } = resolveVersions(this.#replicas);
     const owners = this.#owners.flat();
     const targets = replicas.filter(

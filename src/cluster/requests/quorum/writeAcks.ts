@@ -123,7 +123,7 @@ export class WriteAcks implements Stage {
     this.#poller = new ProgressPoller({ ...deps, poll });
     deps.stream.onApplied = () => this.#release();
     this.#pacer = new CopyPacer(deps);
-    this.#requestCut = coalesceBurst(deps, () => deps.progress.wakeReplicator(true));
+    this.#requestCut = coalesceBurst(deps, () => deps.progress.wakeups.wakeReplicator(true));
   }
 
   get idle(): boolean {
@@ -226,7 +226,7 @@ export class WriteAcks implements Stage {
         endTurn ??= stream.hurry(handOver);
         if (this.#hasWokenReplicator || isLevelMet(owners(), level, isStreamed)) continue;
         this.#hasWokenReplicator = true;
-        progress.wakeReplicator();
+        progress.wakeups.wakeReplicator();
       }
     }
     return endTurn ?? 0;
@@ -235,7 +235,7 @@ export class WriteAcks implements Stage {
   /** A long call uses up the time of its own request, and of those that have waited for it. */
   #deadlineOf(writes: readonly Expectation[]): number {
     const { progress, view, clock } = this.#deps;
-    const isBusy = progress.isBusy(view.self, view.self);
+    const isBusy = progress.peers.isBusy(view.self, view.self);
     const earliestMs = isBusy ? clock.monotonicMs() + DEFAULT_TIMEOUT_MS : 0;
     return writes.reduce((latest, { write }) => Math.max(latest, write.deadlineMs), earliestMs);
   }
@@ -292,25 +292,25 @@ export class WriteAcks implements Stage {
     const groups = owners();
     if (isLevelMet(groups, level, (id) => this.#has(id, entry, generations))) return 'met';
     const mayAcknowledge = (id: string): boolean =>
-      this.#mayHave(id, generations) && !(retry && this.#deps.progress.isCopyingTo(id));
+      this.#mayHave(id, generations) && !(retry && this.#deps.progress.peers.isCopyingTo(id));
     return isLevelMet(groups, level, mayAcknowledge) ? 'pending' : 'lost';
   }
 
   #hasRound(id: string, round: number): boolean {
     const { progress, view } = this.#deps;
-    const row = progress.rowOf(id);
-    return id === view.self || (row !== undefined && progress.ackedRound(row) >= round);
+    const row = progress.peers.rowOf(id);
+    return id === view.self || (row !== undefined && progress.peers.ackedRound(row) >= round);
   }
 
   #has(id: string, entry: HeldForAcks, generations: ReadonlyMap<string, number>): boolean {
     const { heads, endTurn } = entry;
     const { progress, view, feedIndexes, stream } = this.#deps;
     if (id === view.self) return true;
-    const row = progress.rowOf(id);
+    const row = progress.peers.rowOf(id);
     if (row === undefined) return false;
     invariant(heads.length === feedIndexes.length, 'a held write has a position in every feed');
     const isFannedOut = (feedIndex: number, n: number): boolean =>
-      progress.hasApplied(row, feedIndex, heads[n] ?? 0);
+      progress.peers.hasApplied(row, feedIndex, heads[n] ?? 0);
     if (!stream.hasApplied(id, endTurn) && !feedIndexes.every(isFannedOut)) return false;
     // Read after the positions, so that writes dropped before them are visible.
     return this.#mayHave(id, generations);
@@ -320,8 +320,8 @@ export class WriteAcks implements Stage {
   #mayHave(id: string, generations: ReadonlyMap<string, number>): boolean {
     const { progress, view } = this.#deps;
     if (id === view.self) return true;
-    const row = progress.rowOf(id);
-    return row !== undefined && progress.generation(row) === generations.get(id);
+    const row = progress.peers.rowOf(id);
+    return row !== undefined && progress.peers.generation(row) === generations.get(id);
   }
 
   stop(): void {

@@ -10,8 +10,8 @@ import { RequestReader } from '../../../protocol/requestReader.js';
 import { durablePartitionOf, hasQuorum, replicaSetsOf } from '../../../topology/replicaSets.js';
 import type { Topology } from '../../../topology/topology.js';
 import type { ClusterView } from '../../../topology/view.js';
-import { PHASE, SERVES } from '../../replication/durableState.js';
 import type { NodeContext } from '../../replication/nodeContext.js';
+import { PHASE, SERVES } from '../../shared/durableState.js';
 import {
   HANDOVER,
   lacksMaster,
@@ -67,7 +67,7 @@ function routeAtMaster(deps: Deps, request: RoutedRequest): Route {
   const rerouted = replicaState.isReadOnly ? routeAroundDisk(view, progress, request) : undefined;
   if (rerouted !== undefined) return rerouted;
   const isWrite = !isRead(opcode);
-  if (isWrite && progress.isSkewExceeded) return routeSkewedWrite(view, key);
+  if (isWrite && progress.clocks.isSkewExceeded) return routeSkewedWrite(view, key);
   if (!mayActAsMaster(view, progress, key)) return HANDOVER;
   const serves = servesOf(deps, key);
   if (serves >= (isWrite ? SERVES.writes : SERVES.reads)) return isWrite ? DURABLE : LOCAL;

@@ -38,6 +38,6 @@ export function ownerForEvictedRead(deps: ReadDeps, session: Session, key: Uint8
   const { view, progress, mayHaveEvicted } = deps;
   if (!readsAnyOwner(session) || !mayHaveEvicted(key)) return undefined;
   const owners = view.candidatesFor('read', key).filter((owner) => canReach(deps, owner));
-  const first = owners.find(({ id }) => id === view.self || !progress.isPeerCatchingUp(id));
+  const first = owners.find(({ id }) => id === view.self || !progress.peers.isCatchingUp(id));
   return first?.id === view.self ? undefined : first;
 }

@@ -34,7 +34,7 @@ export type FastPathDeps = Pick<ReplicaAccess, 'view' | 'progress' | 'clock'>;
  * writes this node may execute. Returns the Unix time in ms.
  */
 export function detectTimeJumps({ clock, progress }: FastPathDeps, nowMs = clock.nowMs()) {
-  progress.detectClockJump(nowMs, clock);
+  progress.clocks.detectClockJump(nowMs, clock);
   progress.replicaState.checkLease(nowMs);
   return nowMs;
 }
@@ -62,7 +62,7 @@ export function isLocalFrame(
   if (choosesOwners && !hasSteadyRoles(deps)) return false;
   routes.refresh();
   const runsEveryKey = routes.runsEveryKey(session);
-  const limitMs = isPeer ? nowMs + progress.maxVersionLeadMs(nowMs) : nowMs;
+  const limitMs = isPeer ? nowMs + progress.clocks.maxVersionLeadMs(nowMs) : nowMs;
   const end = frame.length - REQUEST_HEADER_BYTES;
   for (let at = 0; at <= end; ) {
     const opcode = frame[at + REQUEST_OPCODE_AT] as number;

@@ -94,8 +94,8 @@ export class LocalReads {
     // After a freeze, the lease has ended before the main thread notices the pause.
     const mayBeBehind =
       id === view.self
-        ? replicaState.mayBeStale || !replicaState.isLeaseValid || progress.isSkewExceeded
-        : progress.isPeerCatchingUp(id) || !view.isAlive(id) || view.isStopping(id);
+        ? replicaState.mayBeStale || !replicaState.isLeaseValid || progress.clocks.isSkewExceeded
+        : progress.peers.isCatchingUp(id) || !view.isAlive(id) || view.isStopping(id);
     return !mayBeBehind && view.isInSync(id);
   }
 

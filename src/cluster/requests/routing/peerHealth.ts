@@ -100,7 +100,7 @@ export class PeerHealth {
   #outageOf({ id }: Member): Outage {
     const { clock, progress } = this.#deps;
     const outage = this.#outages.get(id) ?? {
-      clocksPassedMs: clock.monotonicMs() + progress.clockSpreadMs,
+      clocksPassedMs: clock.monotonicMs() + progress.clocks.clockSpreadMs,
       verdict: 'doubtful',
       probedMs: Number.NEGATIVE_INFINITY,
       isProbing: false,
@@ -139,24 +139,24 @@ export class PeerHealth {
   /** Tells all threads that `executor` runs a write in place of its key's master. */
   onMissedWrite(master: Member, executor: string): void {
     const { progress } = this.#deps;
-    const row = progress.rowOf(master.id);
-    if (row !== undefined) progress.countMissedWrite(row, this.#bitOf(executor));
+    const row = progress.peers.rowOf(master.id);
+    if (row !== undefined) progress.peers.countMissedWrite(row, this.#bitOf(executor));
   }
 
   /** Members can share a bit, which only causes further checks. This node has no row. */
   #bitOf(id: string): number {
-    return 1 << ((this.#deps.progress.rowOf(id) ?? -1) & 31);
+    return 1 << ((this.#deps.progress.peers.rowOf(id) ?? -1) & 31);
   }
 
   #followMissedWrites(): void {
     const { view, progress } = this.#deps;
-    const { missedWrites } = progress;
+    const { missedWrites } = progress.peers;
     if (missedWrites === this.#missedWrites) return;
     this.#missedWrites = missedWrites;
     const ids = view.peerIds;
     for (const id of ids) {
-      const row = progress.rowOf(id);
-      const missed = row === undefined ? undefined : progress.missedWritesOf(row);
+      const row = progress.peers.rowOf(id);
+      const missed = row === undefined ? undefined : progress.peers.missedWritesOf(row);
       if (missed === undefined || missed.count === (this.#missedCounts.get(id) ?? 0)) continue;
       const isExecutor = (it: string): boolean =>
         it !== id && (this.#bitOf(it) & missed.executors) !== 0;
@@ -211,9 +211,9 @@ export class PeerHealth {
   onTopology(): void {
     const { view, progress } = this.#deps;
     for (const id of view.peerIds) {
-      const row = progress.rowOf(id);
+      const row = progress.peers.rowOf(id);
       if (view.isInSync(id) || row === undefined) continue;
-      progress.forgetExecutors(row);
+      progress.peers.forgetExecutors(row);
       this.#missed.delete(id);
     }
     for (const byPeer of [this.#missed, this.#missedCounts, this.#outages])

@@ -24,7 +24,7 @@ import type { Member } from '../../../topology/topology.js';
 import type { ClusterView } from '../../../topology/view.js';
 import { isLevelMet, type OwnerGroups } from '../../replication/consistencyLevel.js';
 import type { NodeContext } from '../../replication/nodeContext.js';
-import type { ReplicationProgress } from '../../replication/replicationProgress.js';
+import type { ReplicationProgress } from '../../shared/replicationProgress.js';
 
 export interface RoutedRequest {
   readonly session: Pick<Session, 'isPeer' | 'routesToMaster' | 'choosesOwners' | 'tokenState'>;
@@ -111,7 +111,7 @@ export function routeMultiMaster(deps: MultiMasterDeps, request: MultiMasterRequ
   const { view, progress } = deps;
   const { session, opcode, flags, key } = request;
   // Peers reject the versions of a node whose clock skew exceeds the limit.
-  const isSkewedWrite = isRoutedWrite(opcode) && progress.isSkewExceeded;
+  const isSkewedWrite = isRoutedWrite(opcode) && progress.clocks.isSkewExceeded;
   const isForMaster = request.routesToMaster || isReadModifyWrite(opcode, flags);
   if (isForMaster && !mayRunAnywhere(deps, request)) return routeToMaster(deps, request);
   // An owner that is behind must not stand in for the master. One that has just returned even takes
@@ -148,7 +148,7 @@ export function routeMultiMaster(deps: MultiMasterDeps, request: MultiMasterRequ
 /** Whether a member is not known to have missed writes. */
 function isCurrent({ view, progress }: MultiMasterDeps, id: string): boolean {
   const mayBeStale =
-    id === view.self ? progress.replicaState.mayBeStale : progress.isPeerCatchingUp(id);
+    id === view.self ? progress.replicaState.mayBeStale : progress.peers.isCatchingUp(id);
   return !mayBeStale && view.isInSync(id);
 }
 
@@ -186,7 +186,7 @@ function routeToMaster({ view, progress }: MultiMasterDeps, request: RoutedReque
   }
   if (progress.replicaState.isReadOnly)
     return routeAroundDisk(view, progress, request) ?? LOCAL_WITH_LEVEL;
-  if (isRoutedWrite(opcode) && progress.isSkewExceeded) return routeSkewedWrite(view, key);
+  if (isRoutedWrite(opcode) && progress.clocks.isSkewExceeded) return routeSkewedWrite(view, key);
   return mayActAsMaster(view, progress, key) ? LOCAL_WITH_LEVEL : HANDOVER;
 }
 
@@ -240,7 +240,7 @@ export function routePrimary(
     return forwardTo(view, hasWritten && !isChain ? 'write' : role, request);
   }
   // Replicas reject the versions of a primary whose clock skew exceeds the limit.
-  if (role === 'write' && progress.isSkewExceeded) return routeSkewedWrite(view, key);
+  if (role === 'write' && progress.clocks.isSkewExceeded) return routeSkewedWrite(view, key);
   if (role === 'write')
     return view.rules.acks === 'allInSync'
       ? routeChainWrite(view, progress, key)
@@ -296,7 +296,8 @@ function routeChainWrite(view: ClusterView, progress: ReplicationProgress, key: 
   const owners = (ids = chain()): OwnerGroups => [
     ids.includes(view.self) ? ids.filter((id) => routed.includes(id)) : ids,
   ];
-  const canAcknowledge = (id: string): boolean => id === view.self || progress.canAcknowledge(id);
+  const canAcknowledge = (id: string): boolean =>
+    id === view.self || progress.peers.canAcknowledge(id);
   if (routed.every(canAcknowledge)) return { kind: 'chain', owners };
   // An owner cannot acknowledge yet: its link is still connecting, or it is about to be demoted.
   return view.hasMajority ? HANDOVER : UNAVAILABLE;

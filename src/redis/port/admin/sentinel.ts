@@ -64,7 +64,7 @@ function readyNodeOf(thread: ProtocolHost): Instance | undefined {
     if (view.isStopping(id)) return false;
     return id === view.self
       ? isReady(thread)
-      : view.isInSync(id) && !progress?.isPeerRecovering(id);
+      : view.isInSync(id) && !progress?.peers.isRecovering(id);
   });
   return ready.find(({ id }) => id === view.self) ?? ready[0];
 }

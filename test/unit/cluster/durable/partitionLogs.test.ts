@@ -4,7 +4,7 @@ import { RecordBuffer } from '../../../../src/cluster/durable/keyComparison.js';
 import { decodeBatch, encodeBatch, NO_BYTES } from '../../../../src/cluster/durable/messages.js';
 import { createEntry, PartitionLogs } from '../../../../src/cluster/durable/partitionLogs.js';
 import { applyEntries } from '../../../../src/cluster/durable/replicaService.js';
-import { ReplicationProgress } from '../../../../src/cluster/replication/replicationProgress.js';
+import { ReplicationProgress } from '../../../../src/cluster/shared/replicationProgress.js';
 import {
   CONDITION,
   inexact,

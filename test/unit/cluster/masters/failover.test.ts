@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { pause, suspend } from '../../../../src/base/task.js';
 import { Failover, type FailoverDeps } from '../../../../src/cluster/masters/failover.js';
 import { successorsAmong } from '../../../../src/cluster/repair/operations.js';
-import { ReplicationProgress } from '../../../../src/cluster/replication/replicationProgress.js';
+import { ReplicationProgress } from '../../../../src/cluster/shared/replicationProgress.js';
 import { applyChange, type Change } from '../../../../src/topology/change.js';
 import type { Topology } from '../../../../src/topology/topology.js';
 import { ClusterView } from '../../../../src/topology/view.js';

@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { Failover } from '../../../../src/cluster/masters/failover.js';
 import { MasterHandover } from '../../../../src/cluster/masters/masterHandover.js';
 import { LEASE_MS, MasterLease } from '../../../../src/cluster/masters/masterLease.js';
-import { ReplicationProgress } from '../../../../src/cluster/replication/replicationProgress.js';
+import { ReplicationProgress } from '../../../../src/cluster/shared/replicationProgress.js';
 import type { Rpc, RpcHandler } from '../../../../src/cluster/transport/rpc.js';
 import { applyChange, type Change } from '../../../../src/topology/change.js';
 import type { Topology } from '../../../../src/topology/topology.js';
@@ -47,7 +47,8 @@ class Node {
     };
     const shared = { view, progress, timers, clock, rpc, log: SILENT_LOG, links: WORKING_LINKS };
     view.identify(id, member(id).instanceId);
-    for (const peer of 'abcde') progress.setConnected(progress.allocateRow(peer) ?? 0, true);
+    for (const peer of 'abcde')
+      progress.peers.setConnected(progress.peers.allocateRow(peer) ?? 0, true);
     const handover = new MasterHandover({
       ...shared,
       minThreadGeneration: () => Math.min(view.generation, this.stuckAt),
@@ -334,7 +335,7 @@ test('peers follow the state of a member', () => {
   const { progress } = cluster.node('b');
   const seen = (): boolean[] => {
     cluster.run(1_000);
-    return [progress.isPeerCatchingUp('a'), progress.isPeerRecovering('a')];
+    return [progress.peers.isCatchingUp('a'), progress.peers.isRecovering('a')];
   };
   replicaState.setCatchingUp(true);
   expect(seen()).toEqual([true, false]);

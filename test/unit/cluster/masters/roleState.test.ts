@@ -9,7 +9,7 @@ import {
   type Wait,
 } from '../../../../src/cluster/masters/roleState.js';
 import { WaitReporter } from '../../../../src/cluster/masters/waitReporter.js';
-import { ReplicationProgress } from '../../../../src/cluster/replication/replicationProgress.js';
+import { ReplicationProgress } from '../../../../src/cluster/shared/replicationProgress.js';
 import { applyChange } from '../../../../src/topology/change.js';
 import { NORMAL_STATE } from '../../../../src/topology/masters.js';
 import { ClusterView } from '../../../../src/topology/view.js';
@@ -42,7 +42,7 @@ function factsOf(situation: Situation): RoleFacts {
   view.setMasterState({ ...NORMAL_STATE, bypassed: [...bypassed] }, 1);
   if (!situation.isNewView) view.confirm();
   const progress = ReplicationProgress.create(1, undefined, 1_000);
-  progress.setSkew(skewMs);
+  progress.clocks.setSkew(skewMs);
   return {
     view,
     progress,

@@ -5,7 +5,8 @@ import { TokenBucket } from '../../../../src/base/tokenBucket.js';
 import { firstVersionAt } from '../../../../src/base/versionTime.js';
 import { RemoteCluster } from '../../../../src/cluster/remote/remoteCluster.js';
 import type { Contact } from '../../../../src/cluster/remote/remoteContacts.js';
-import { ReplicaState } from '../../../../src/cluster/replication/replicaState.js';
+import { ReplicaState } from '../../../../src/cluster/shared/replicaState.js';
+import { ReplicationProgress } from '../../../../src/cluster/shared/replicationProgress.js';
 import { NO_CREDENTIALS } from '../../../../src/cluster/transport/peerCredentials.js';
 import type { PeerLinkDeps } from '../../../../src/cluster/transport/peerLink.js';
 import { PAGE_HEADER_BYTES } from '../../../../src/pipeline/walk.js';
@@ -143,7 +144,7 @@ function setUp(
     view,
     credentials: NO_CREDENTIALS,
     makeLink: (deps) => links[links.push(new FakeLink(deps)) - 1] as FakeLink,
-    progress: { maxVersionLeadMs: () => 500, requestTick: ignore, replicaState },
+    progress: { ...ReplicationProgress.create(1, undefined, 500), replicaState },
     store: STORE,
     clocks: { minFutureVersion: 2n ** 64n },
     maxValueBytes: 1024,

@@ -3,6 +3,7 @@ import { NO_CLEARS } from '../../../../src/base/databases.js';
 import { systemRandom } from '../../../../src/base/random.js';
 import { TokenBucket } from '../../../../src/base/tokenBucket.js';
 import { Resync, type ResyncDeps } from '../../../../src/cluster/remote/resync.js';
+import { ReplicationProgress } from '../../../../src/cluster/shared/replicationProgress.js';
 import type { ResponseCallback } from '../../../../src/pipeline/sessions/localClient.js';
 import { RequestReader } from '../../../../src/protocol/requestReader.js';
 import { responseMessage } from '../../../../src/protocol/response.js';
@@ -41,7 +42,7 @@ it('pauses for an hour between periodic resyncs that take more than an hour', as
     random: systemRandom,
     log: { debug: ignore, info: ignore, warn: ignore, error: ignore },
     view: new ClusterView(),
-    progress: { maxVersionLeadMs: () => 500 },
+    progress: ReplicationProgress.create(1, undefined, 500),
     store: { clearVersions: NO_CLEARS, isRejectingWrites: false, hasEvicted: false },
     maxValueBytes: 1024,
     sendLocal: ignore,

@@ -9,7 +9,8 @@ import { RemoteCluster } from '../../../../src/cluster/remote/remoteCluster.js';
 import { resyncBitOf } from '../../../../src/cluster/remote/resyncRequest.js';
 import { withholdService } from '../../../../src/cluster/remote/withholdRequest.js';
 import { localBatchSender } from '../../../../src/cluster/repair/batches.js';
-import { ReplicaState } from '../../../../src/cluster/replication/replicaState.js';
+import { ReplicaState } from '../../../../src/cluster/shared/replicaState.js';
+import { ReplicationProgress } from '../../../../src/cluster/shared/replicationProgress.js';
 import { NO_CREDENTIALS } from '../../../../src/cluster/transport/peerCredentials.js';
 import type { Link, PeerLinkDeps } from '../../../../src/cluster/transport/peerLink.js';
 import { requestFrame } from '../../../../src/protocol/request.js';
@@ -178,7 +179,7 @@ function setUp() {
     view,
     credentials: NO_CREDENTIALS,
     makeLink: (deps) => remote.makeLink(deps),
-    progress: { maxVersionLeadMs: () => 500, requestTick: ignore, replicaState },
+    progress: { ...ReplicationProgress.create(1, undefined, 500), replicaState },
     store,
     maxValueBytes: MIB,
     clocks: { minFutureVersion: 2n ** 64n },

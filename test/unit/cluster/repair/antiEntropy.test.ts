@@ -7,8 +7,8 @@ import { systemTimers } from '../../../../src/base/timers.js';
 import { RepairScheduler } from '../../../../src/cluster/repair/antiEntropy.js';
 import { GRADE } from '../../../../src/cluster/repair/rejoin/repairRecord.js';
 import { decodeRepairRequest } from '../../../../src/cluster/repair/repairMessage.js';
-import { ReplicationProgress } from '../../../../src/cluster/replication/replicationProgress.js';
 import { watermarkResponse } from '../../../../src/cluster/replication/watermarkCheck.js';
+import { ReplicationProgress } from '../../../../src/cluster/shared/replicationProgress.js';
 import type { Rpc } from '../../../../src/cluster/transport/rpc.js';
 import { responseMessage } from '../../../../src/protocol/response.js';
 import { ResponseReader } from '../../../../src/protocol/responseReader.js';
@@ -53,7 +53,7 @@ class Fixture {
   readonly a = new TestReplica();
   readonly b = new TestReplica();
   readonly progress = ReplicationProgress.create(1, undefined, 500);
-  readonly row = this.progress.allocateRow('b') ?? -1;
+  readonly row = this.progress.peers.allocateRow('b') ?? -1;
   readonly repairs: RepairScheduler;
   readonly view = new ClusterView();
   /** Whether `a` rejects writes. */
@@ -66,7 +66,7 @@ class Fixture {
     const { view } = this;
     view.identify('a');
     view.setTopology(first);
-    this.progress.setPeerRunId(this.row, this.b.progress.runId);
+    this.progress.peers.setRunId(this.row, this.b.progress.runId);
     const clock = { nowMs: () => this.a.rig.nowMs, monotonicMs: () => this.#monotonicMs };
     const [, peer] = configuration.target.members;
     this.repairs = new RepairScheduler({
@@ -151,7 +151,7 @@ const afterDemotion: Topology = {
 };
 
 function isRepaired({ progress, row }: { progress: ReplicationProgress; row: number }): boolean {
-  return progress.isRepaired(row, progress.runIdOf(row), GENERATION);
+  return progress.peers.isRepaired(row, progress.peers.runIdOf(row), GENERATION);
 }
 
 describe('RepairScheduler', () => {

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { CatchUpGate } from '../../../../src/cluster/repair/rejoin/catchUpGate.js';
 import { RepairRecord } from '../../../../src/cluster/repair/rejoin/repairRecord.js';
-import { ReplicationProgress } from '../../../../src/cluster/replication/replicationProgress.js';
+import { ReplicationProgress } from '../../../../src/cluster/shared/replicationProgress.js';
 import { applyChange } from '../../../../src/topology/change.js';
 import type { Topology } from '../../../../src/topology/topology.js';
 import { ClusterView } from '../../../../src/topology/view.js';
@@ -17,7 +17,7 @@ function start() {
   view.setTopology(firstTopology([member('a'), member('b'), member('c')], 3));
   const progress = ReplicationProgress.create(1);
   const connect = (id: string, isUp: boolean): void =>
-    progress.setConnected(progress.allocateRow(id) ?? 0, isUp);
+    progress.peers.setConnected(progress.peers.allocateRow(id) ?? 0, isUp);
   const record = new RepairRecord();
   const gate = new CatchUpGate({
     record,

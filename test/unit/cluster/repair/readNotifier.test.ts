@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import type { SendBatch } from '../../../../src/cluster/repair/batches.js';
 import { ReadNotifier } from '../../../../src/cluster/repair/readNotifier.js';
-import { ReplicationProgress } from '../../../../src/cluster/replication/replicationProgress.js';
+import { ReplicationProgress } from '../../../../src/cluster/shared/replicationProgress.js';
 import { ResponseReader } from '../../../../src/protocol/responseReader.js';
 import { ManualTimers } from '../../../support/manualTimers.js';
 import { MIB, Rig } from '../../../support/rig.js';

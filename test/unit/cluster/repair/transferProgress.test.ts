@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import { shareBefore } from '../../../../src/base/numericCursor.js';
 import { selectPartitions } from '../../../../src/cluster/repair/keySelection.js';
 import { TransferProgress } from '../../../../src/cluster/repair/transferProgress.js';
-import { ReplicationProgress } from '../../../../src/cluster/replication/replicationProgress.js';
+import { ReplicationProgress } from '../../../../src/cluster/shared/replicationProgress.js';
 import { ClusterView } from '../../../../src/topology/view.js';
 import { firstTopology, layout, member } from '../support/clusters.js';
 

@@ -6,8 +6,8 @@ import {
   clockResponse,
   isFutureWrite,
 } from '../../../../src/cluster/replication/clockMonitor.js';
-import { ReplicationProgress } from '../../../../src/cluster/replication/replicationProgress.js';
 import { SkewEstimator } from '../../../../src/cluster/replication/skewEstimator.js';
+import { ReplicationProgress } from '../../../../src/cluster/shared/replicationProgress.js';
 import type { Forwarder } from '../../../../src/cluster/transport/forwarder.js';
 import { FrameWriter } from '../../../../src/protocol/frameWriter.js';
 import { encodeRequest } from '../../../../src/protocol/request.js';
@@ -72,8 +72,8 @@ describe('clock skew', () => {
       [-501, true],
       [1e15, true],
     ] as const) {
-      progress.setSkew(skewMs);
-      expect([skewMs, new ReplicationProgress(progress.buffer).isSkewExceeded]).toEqual([
+      progress.clocks.setSkew(skewMs);
+      expect([skewMs, new ReplicationProgress(progress.buffer).clocks.isSkewExceeded]).toEqual([
         skewMs,
         exceeded,
       ]);
@@ -109,7 +109,7 @@ test.each([
     onPoll: ignore,
   });
   for (let n = 0; n < 2; n++) monitor.tick([member('b'), member('c')]);
-  expect(progress.isSkewExceeded).toBe(rejects);
+  expect(progress.clocks.isSkewExceeded).toBe(rejects);
 });
 
 describe('isFutureWrite', () => {

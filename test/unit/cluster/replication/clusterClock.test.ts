@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
 import { ClusterClock } from '../../../../src/cluster/replication/clusterClock.js';
+import { ReplicationProgress } from '../../../../src/cluster/shared/replicationProgress.js';
 import { ManualTimers } from '../../../support/manualTimers.js';
 
 const HOUR_MS = 3_600_000;
@@ -14,7 +15,7 @@ function open(members: number) {
     clock: timers,
     timers,
     store,
-    progress: { maxSkewMs: 500 },
+    progress: ReplicationProgress.create(1, undefined, 500),
     view: { peerIds, inSyncPeerIds: peerIds, isDemoted: false },
     positions,
   });

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { incompleteReason } from '../../../../src/cluster/replication/completeness.js';
-import { ReplicationProgress } from '../../../../src/cluster/replication/replicationProgress.js';
+import { ReplicationProgress } from '../../../../src/cluster/shared/replicationProgress.js';
 import { applyChange } from '../../../../src/topology/change.js';
 import type { Topology } from '../../../../src/topology/topology.js';
 import { ClusterView } from '../../../../src/topology/view.js';

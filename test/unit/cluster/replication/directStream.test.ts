@@ -40,7 +40,7 @@ class Thread extends Pair {
       direct: { links, topologyVersion: () => 1, hasOtherWriters: true },
     });
     this.fanOut.start();
-    this.progress.setConnected(this.row, true);
+    this.progress.peers.setConnected(this.row, true);
     this.sender.connect((frame) => this.fannedOut.push(frame.slice()));
   }
 
@@ -82,7 +82,7 @@ class Thread extends Pair {
 test('a write leaves at once, and the fan-out only frees it', () => {
   const thread = new Thread();
   expect([thread.write('k'), thread.direct.length, thread.tick(10)]).toEqual([true, 1, false]);
-  expect(thread.progress.hasApplied(thread.row, 0, thread.feeds[0]?.head ?? 0)).toBe(false);
+  expect(thread.progress.peers.hasApplied(thread.row, 0, thread.feeds[0]?.head ?? 0)).toBe(false);
   thread.answer();
   expect([thread.tick(500), thread.peer.get('k')]).toEqual([false, 'v']);
   expect([thread.allAcked, thread.feeds[0]?.pendingBytes]).toEqual([true, 0]);
@@ -107,7 +107,7 @@ test('without its own link, a thread answers once the fan-out has sent the write
   thread.tick(0);
   thread.timers.advance(20);
   expect(await answered).toBe('v');
-  thread.progress.setConnected(thread.row, false);
+  thread.progress.peers.setConnected(thread.row, false);
   expect(thread.write('hinted')).toBe(true);
 });
 

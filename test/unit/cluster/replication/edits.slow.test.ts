@@ -93,7 +93,7 @@ describe('an edit', () => {
     append(pair.node);
     Object.assign(pair.feeds[1] ?? {}, { mark: () => false });
     expect([pair.fanOut.pump(), pair.fanOut.isBlocked, pair.sent]).toEqual([false, true, []]);
-    expect(pair.progress.hasApplied(pair.row, 0, pair.feeds[0]?.head ?? 0)).toBe(false);
+    expect(pair.progress.peers.hasApplied(pair.row, 0, pair.feeds[0]?.head ?? 0)).toBe(false);
     Reflect.deleteProperty(pair.feeds[1] ?? {}, 'mark');
     pair.settle();
     expect(pair.fanOut.isBlocked).toBe(false);
@@ -253,9 +253,9 @@ describe('a list above the largest value', () => {
     const pair = startWithoutCopy();
     editFor(pair, 5);
     expect([pair.allAcked, peek(pair.peer).status]).toEqual([false, STATUS.NOT_FOUND]);
-    expect(pair.progress.isCopyingTo('b')).toBe(true);
+    expect(pair.progress.peers.isCopyingTo('b')).toBe(true);
     editFor(pair, 30);
-    expect(pair.progress.isCopyingTo('b')).toBe(false);
+    expect(pair.progress.peers.isCopyingTo('b')).toBe(false);
     expect([pair.allAcked, pair.sender.sentWholeValues, pair.rejected]).toEqual([true, 1, []]);
     expect(fingerprintOf(pair.peer, KEY)).toBe(fingerprintOf(pair.node, KEY));
   });

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
 import { HintBuffer } from '../../../../src/cluster/replication/hints/hintBuffer.js';
 import { ReplicationFailover } from '../../../../src/cluster/replication/replicationFailover.js';
-import { ReplicationProgress } from '../../../../src/cluster/replication/replicationProgress.js';
 import { Sender } from '../../../../src/cluster/replication/sender.js';
+import { ReplicationProgress } from '../../../../src/cluster/shared/replicationProgress.js';
 import { ClusterView } from '../../../../src/topology/view.js';
 import { firstTopology, member } from '../support/clusters.js';
 import { NO_LOCAL_STORE, Pair } from '../support/pair.js';

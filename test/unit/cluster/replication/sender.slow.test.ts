@@ -48,12 +48,12 @@ describe('Sender and FanOut', () => {
     const pair = new Pair();
     const two = [member('a', { demoted: true }), member('b')];
     pair.view.setTopology({ ...firstTopology(two), strategy: 'primary-replica' });
-    const before = pair.progress.generation(pair.row);
+    const before = pair.progress.peers.generation(pair.row);
     // A thread that has not seen the new topology yet accepts the write.
     pair.node.set('k', '1');
     pair.fanOut.pump();
     expect(pair.sender.idle).toBe(true);
-    expect(pair.progress.generation(pair.row)).toBeGreaterThan(before);
+    expect(pair.progress.peers.generation(pair.row)).toBeGreaterThan(before);
   });
 
   test('fence frames with their topology version and report outdated ones', () => {
@@ -343,16 +343,16 @@ describe('Sender and FanOut', () => {
     // A ring that restarts skips most of its positions, so they wrap around quickly.
     const pair = new Pair(LIMITS, 2, ['a', 'b'], 64 * MIB);
     const value = 'x'.repeat(MIB / 2);
-    const before = pair.progress.generation(pair.row);
+    const before = pair.progress.peers.generation(pair.row);
     pair.sender.connect(() => {});
     for (let n = 0; n < 200; n++) {
-      const generation = pair.progress.generation(pair.row);
+      const generation = pair.progress.peers.generation(pair.row);
       pair.node.set('k', value);
       pair.fanOut.pump();
       // The same check that a pending quorum write makes.
-      expect(pair.allAcked && pair.progress.generation(pair.row) === generation).toBe(false);
+      expect(pair.allAcked && pair.progress.peers.generation(pair.row) === generation).toBe(false);
     }
-    expect(pair.progress.generation(pair.row)).toBeGreaterThan(before);
+    expect(pair.progress.peers.generation(pair.row)).toBeGreaterThan(before);
     pair.sender.disconnect();
     pair.sender.connect((frame) => pair.deliver(frame));
     pair.node.set('k', 'last');
@@ -364,7 +364,7 @@ describe('Sender and FanOut', () => {
     const pair = new Pair({ window: MIB, capacity: 32 * MIB }, 2, ['a', 'b'], 64 * MIB);
     const value = 'x'.repeat(0.6 * MIB);
     const sent: Uint8Array[] = [];
-    const before = pair.progress.generation(pair.row);
+    const before = pair.progress.peers.generation(pair.row);
     pair.sender.connect((frame) => sent.push(frame));
     pair.otherLane.set('silent', 'v');
     for (let n = 0; n < 40; n++) {
@@ -373,7 +373,7 @@ describe('Sender and FanOut', () => {
     }
     expect(pair.dropped).toEqual([]);
     // The new generation stops earlier waiters from trusting the positions that follow.
-    expect([pair.allAcked, pair.progress.generation(pair.row)]).toEqual([false, before + 1]);
+    expect([pair.allAcked, pair.progress.peers.generation(pair.row)]).toEqual([false, before + 1]);
     while (sent.length > 1) {
       pair.deliver(sent.shift() as Uint8Array);
       expect(pair.allAcked).toBe(false);

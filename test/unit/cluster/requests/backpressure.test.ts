@@ -46,8 +46,8 @@ test('frames behind a scan count towards the limit of all connections', () => {
 test('a large write stays within the budget until it is acknowledged or times out', () => {
   const { cluster, node } = createCluster();
   const { progress } = node;
-  for (const id of 'bc') progress.setConnected(progress.allocateRow(id) ?? 0, true);
-  vi.spyOn(progress, 'hasApplied').mockReturnValue(false);
+  for (const id of 'bc') progress.peers.setConnected(progress.peers.allocateRow(id) ?? 0, true);
+  vi.spyOn(progress.peers, 'hasApplied').mockReturnValue(false);
   const client = node.openClient();
   const write = { op: OP.SET, key: 'k', value: 'x'.repeat(50_000), level: LEVEL_QUORUM };
   node.pipeline.submit(client, encodeRequest({ ...write, deadlineMs: 100 }));

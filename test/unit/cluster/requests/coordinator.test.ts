@@ -3,13 +3,13 @@
 import { describe, expect, test } from 'vitest';
 import { NO_CLEARS } from '../../../../src/base/databases.js';
 import { seededRandom } from '../../../../src/base/random.js';
-import { ReplicationProgress } from '../../../../src/cluster/replication/replicationProgress.js';
 import {
   decodeWatermarkRequest,
   watermarkResponse,
 } from '../../../../src/cluster/replication/watermarkCheck.js';
 import { Coordinator } from '../../../../src/cluster/requests/coordinator.js';
 import type { PendingWrite } from '../../../../src/cluster/requests/quorum/writeAcks.js';
+import { ReplicationProgress } from '../../../../src/cluster/shared/replicationProgress.js';
 import { Forwarder } from '../../../../src/cluster/transport/forwarder.js';
 import { NO_CREDENTIALS } from '../../../../src/cluster/transport/peerCredentials.js';
 import type { Link, PeerLinkDeps } from '../../../../src/cluster/transport/peerLink.js';
@@ -139,7 +139,7 @@ function rig(strategy: Strategy = 'multi-master') {
   skipHandovers(view);
   const members = [...['a', 'b', 'c'].map((id) => member(id)), member('d', { weight: 0 })];
   view.setTopology({ ...firstTopology(members), strategy });
-  progress.allocateRow('a');
+  progress.peers.allocateRow('a');
   const links: Owner[] = [];
   const forwarder = new Forwarder({
     clock: timers,

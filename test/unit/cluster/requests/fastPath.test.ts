@@ -1,9 +1,9 @@
 import { describe, expect, test } from 'vitest';
 import { seededRandom } from '../../../../src/base/random.js';
-import { ReplicationProgress } from '../../../../src/cluster/replication/replicationProgress.js';
 import { isLocalFrame } from '../../../../src/cluster/requests/routing/fastPath.js';
 import { RouteTable } from '../../../../src/cluster/requests/routing/routeTable.js';
 import { routePrimary } from '../../../../src/cluster/requests/routing/routing.js';
+import { ReplicationProgress } from '../../../../src/cluster/shared/replicationProgress.js';
 import { LocalClient } from '../../../../src/pipeline/sessions/localClient.js';
 import { FLAG_PEEK, fieldsIn } from '../../../../src/protocol/wire.js';
 import { CLIENT, PEER } from '../../../../src/security/principal.js';
@@ -113,7 +113,7 @@ test('writes leave the fast path as soon as the clock jumps ahead', () => {
   const { view, session } = rig('multi-master', false);
   const progress = ReplicationProgress.create(1, undefined, 500);
   const clusterMs = 1_750_000_000_000;
-  progress.setClusterTime(clusterMs, 0);
+  progress.clocks.setClusterTime(clusterMs, 0);
   const routes = new RouteTable({ view, progress });
   const write = encodeRequest({ op: OP.SET, key: 'key', value: 'v' });
   const isFast = (passedMs: number, jumpedMs: number): boolean => {

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { encodeFence } from '../../../../src/cluster/replication/epochFence.js';
-import { ReplicationProgress } from '../../../../src/cluster/replication/replicationProgress.js';
 import { checkFence } from '../../../../src/cluster/requests/fenceCheck.js';
+import { ReplicationProgress } from '../../../../src/cluster/shared/replicationProgress.js';
 import { Session } from '../../../../src/pipeline/sessions/session.js';
 import { ResponseReader } from '../../../../src/protocol/responseReader.js';
 import { STATUS } from '../../../../src/protocol/status.js';
@@ -73,9 +73,12 @@ describe('checkFence', () => {
   test('multi-master: flags writes from before an ownership change as late', () => {
     const progress = ReplicationProgress.create(1);
     outcomeOf(3, 'multi-master', progress);
-    expect(progress.takeLateWrites()).toBe(false);
+    expect(progress.wakeups.takeLateWrites()).toBe(false);
     outcomeOf(2, 'multi-master', progress);
-    expect([progress.takeLateWrites(), progress.takeLateWrites()]).toEqual([true, false]);
+    expect([progress.wakeups.takeLateWrites(), progress.wakeups.takeLateWrites()]).toEqual([
+      true,
+      false,
+    ]);
   });
 
   test('with primaries: rejects writes from a lower epoch', () => {

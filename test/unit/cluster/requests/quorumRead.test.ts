@@ -55,8 +55,13 @@ function read(down = '', budgetBytes = 100, catchingUp = '') {
     request: ({ id }: Member, _: Uint8Array, __: number, callback: ResponseCallback) =>
       callbacks.set(id, callback),
   };
-  const isPeerCatchingUp = (id: string): boolean => catchingUp.includes(id);
-  const deps = { view, forwarder, timers, progress: { countsForQuorum: true, isPeerCatchingUp } };
+  const isCatchingUp = (id: string): boolean => catchingUp.includes(id);
+  const deps = {
+    view,
+    forwarder,
+    timers,
+    progress: { countsForQuorum: true, peers: { isCatchingUp } },
+  };
   const request: QuorumReadRequest = {
     key: Buffer.from('key'),
     flags: FLAG_WITH_META,

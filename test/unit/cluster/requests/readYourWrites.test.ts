@@ -1,7 +1,6 @@
 import { afterEach, describe, expect, test } from 'vitest';
 import { seededRandom } from '../../../../src/base/random.js';
 import { firstVersionAt } from '../../../../src/base/versionTime.js';
-import { ReplicationProgress } from '../../../../src/cluster/replication/replicationProgress.js';
 import {
   decodeWatermarkRequest,
   watermarkRequest,
@@ -9,6 +8,7 @@ import {
 } from '../../../../src/cluster/replication/watermarkCheck.js';
 import { ReadYourWrites } from '../../../../src/cluster/requests/delivery/readYourWrites.js';
 import { tokenService } from '../../../../src/cluster/requests/tokenService.js';
+import { ReplicationProgress } from '../../../../src/cluster/shared/replicationProgress.js';
 import { Forwarder } from '../../../../src/cluster/transport/forwarder.js';
 import { NO_CREDENTIALS } from '../../../../src/cluster/transport/peerCredentials.js';
 import type { LinkFactory } from '../../../../src/cluster/transport/peerLink.js';
@@ -117,11 +117,11 @@ function pair(): { a: TestNode; b: TestNode; rowOfA: number; rowOfB: number } {
     return { up: true, failed: false, start, drop() {}, stop() {} };
   };
   const b = createNode('b', RUN_B, toA);
-  const rowOfB = a.progress.allocateRow('b') as number;
-  const rowOfA = b.progress.allocateRow('a') as number;
-  a.progress.setPeerRunId(rowOfB, RUN_B);
-  b.progress.setPeerRunId(rowOfA, RUN_A);
-  b.progress.setRepairedGeneration(rowOfA, a.progress.generation(rowOfB));
+  const rowOfB = a.progress.peers.allocateRow('b') as number;
+  const rowOfA = b.progress.peers.allocateRow('a') as number;
+  a.progress.peers.setRunId(rowOfB, RUN_B);
+  b.progress.peers.setRunId(rowOfA, RUN_A);
+  b.progress.peers.setRepairedGeneration(rowOfA, a.progress.peers.generation(rowOfB));
   return { a, b, rowOfA, rowOfB };
 }
 
@@ -229,7 +229,7 @@ describe('watermark checks', () => {
   ])('respond to a peer with %s', (_, version, status) => {
     const { a, client, rowOfB } = rig();
     client.principal = PEER;
-    a.progress.setAckedRound(rowOfB, 7);
+    a.progress.peers.setAckedRound(rowOfB, 7);
     const check = { id: 'b', runId: RUN_B, watermark: watermarkOfA(7), topologyVersion: version };
     const request = watermarkRequest(check, 1000);
     const reader = new RequestReader(request);
@@ -258,10 +258,10 @@ describe('a frame with a token', () => {
     token.record(watermarkOfA(5));
     expect(b.readYourWrites.hold(client, tokenState, frame(1))).toBe(true);
     expect(b.readYourWrites.hold(client, tokenState, frame(2))).toBe(true);
-    a.progress.setAckedRound(rowOfB, 4);
+    a.progress.peers.setAckedRound(rowOfB, 4);
     pass(30);
     expect(b.resumed).toEqual([]);
-    a.progress.setAckedRound(rowOfB, 6);
+    a.progress.peers.setAckedRound(rowOfB, 6);
     pass(30);
     expect(b.resumed.map(([n]) => n)).toEqual([1, 2]);
     expect(tokenState.unmet).toEqual([]);
@@ -283,15 +283,15 @@ describe('a frame with a token', () => {
   test('does not count dropped writes until they are repaired', () => {
     const { a, b, rowOfA, rowOfB, client, token, tokenState } = rig();
     token.record(watermarkOfA(5));
-    a.progress.markDropped(rowOfB);
-    a.progress.setAckedRound(rowOfB, 9);
+    a.progress.peers.markDropped(rowOfB);
+    a.progress.peers.setAckedRound(rowOfB, 9);
     expect(b.readYourWrites.hold(client, tokenState, frame(1))).toBe(true);
     pass(PAST_WAIT_MS);
     expect(b.resumed.length).toBe(1);
     expect(tokenState.unmet).toEqual([watermarkOfA(5)]);
-    expect(b.progress.takeRepairRequest(rowOfA)).toBe(true);
-    expect(b.progress.takeRepairRequest(rowOfA)).toBe(false);
-    b.progress.setRepairedGeneration(rowOfA, a.progress.generation(rowOfB));
+    expect(b.progress.peers.takeRepairRequest(rowOfA)).toBe(true);
+    expect(b.progress.peers.takeRepairRequest(rowOfA)).toBe(false);
+    b.progress.peers.setRepairedGeneration(rowOfA, a.progress.peers.generation(rowOfB));
     expect(b.readYourWrites.hold(client, tokenState, frame(2))).toBe(true);
     pass(PAST_WAIT_MS);
     expect(b.resumed.length).toBe(2);
@@ -300,8 +300,8 @@ describe('a frame with a token', () => {
 
   test('does not count the progress of another run of this node', () => {
     const { a, rowOfB, b, client, token, tokenState } = rig();
-    a.progress.setAckedRound(rowOfB, 9);
-    a.progress.setPeerRunId(rowOfB, '00000000000000aa');
+    a.progress.peers.setAckedRound(rowOfB, 9);
+    a.progress.peers.setRunId(rowOfB, '00000000000000aa');
     token.record(watermarkOfA(5));
     expect(b.readYourWrites.hold(client, tokenState, frame(1))).toBe(true);
     pass(PAST_WAIT_MS);
@@ -347,12 +347,12 @@ describe('a frame with a token', () => {
   test('is not held for a round that another thread has confirmed for the same run', () => {
     const { b, rowOfA } = rig();
     const otherThread = new ReplicationProgress(b.progress.buffer);
-    otherThread.raiseReachedRound(rowOfA, RUN_A, 5);
-    otherThread.raiseReachedRound(rowOfA, RUN_A, 4);
+    otherThread.peers.raiseReachedRound(rowOfA, RUN_A, 5);
+    otherThread.peers.raiseReachedRound(rowOfA, RUN_A, 4);
     expect(b.readYourWrites.statusOf(watermarkOfA(5))).toBe('met');
     expect(b.readYourWrites.statusOf(watermarkOfA(6))).toBe('pending');
-    b.progress.setPeerRunId(rowOfA, RUN_B);
-    otherThread.raiseReachedRound(rowOfA, RUN_A, 7);
+    b.progress.peers.setRunId(rowOfA, RUN_B);
+    otherThread.peers.raiseReachedRound(rowOfA, RUN_A, 7);
     expect(b.readYourWrites.statusOf(watermarkOfA(1, RUN_B))).toBe('pending');
   });
 

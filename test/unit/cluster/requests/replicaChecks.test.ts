@@ -1,10 +1,10 @@
 import { setImmediate } from 'node:timers/promises';
 import { expect, onTestFinished, test } from 'vitest';
-import { ReplicationProgress } from '../../../../src/cluster/replication/replicationProgress.js';
 import {
   ReplicaChecks,
   replicaCheckRequest,
 } from '../../../../src/cluster/requests/delivery/replicaChecks.js';
+import { ReplicationProgress } from '../../../../src/cluster/shared/replicationProgress.js';
 import type { Session } from '../../../../src/pipeline/sessions/session.js';
 import { firstRequest } from '../../../../src/protocol/requestReader.js';
 import { responseMessage } from '../../../../src/protocol/response.js';
@@ -21,8 +21,8 @@ const RUN = '0123456789abcdef';
 function createNode() {
   const timers = new ManualTimers();
   const progress = ReplicationProgress.create(1, RUN);
-  const row = progress.allocateRow('b') as number;
-  progress.setConnected(row, true);
+  const row = progress.peers.allocateRow('b') as number;
+  progress.peers.setConnected(row, true);
   const view = new ClusterView();
   view.identify('a');
   view.setTopology(firstTopology([...'abc'].map((id) => member(id))));
@@ -49,7 +49,7 @@ function createNode() {
     timers.advance(200);
     return verdict;
   };
-  const acknowledge = (): void => progress.setAckedRound(row, progress.beginRound());
+  const acknowledge = (): void => progress.peers.setAckedRound(row, progress.beginRound());
   return { timers, progress, row, peers, checks, check, acknowledge };
 }
 
@@ -67,7 +67,7 @@ test('after writes were dropped, no round counts until the replica has repaired 
   await check();
   peers.status = STATUS.UNAVAILABLE;
   const dropAndAcknowledge = (): void => {
-    progress.markDropped(row);
+    progress.peers.markDropped(row);
     acknowledge();
   };
   expect([await check(dropAndAcknowledge), await check(acknowledge)]).toEqual([
@@ -76,7 +76,7 @@ test('after writes were dropped, no round counts until the replica has repaired 
   ]);
   peers.status = STATUS.OK;
   expect(await check()).toBe('met');
-  progress.setConnected(row, false);
+  progress.peers.setConnected(row, false);
   expect(await check(acknowledge)).toBe('pending');
 });
 

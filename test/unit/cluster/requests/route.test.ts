@@ -6,7 +6,6 @@ import { describe, expect, test } from 'vitest';
 import { databaseOf, isInMask, maskOf, storedKey } from '../../../../src/base/databases.js';
 import { type Random, seededRandom } from '../../../../src/base/random.js';
 import { MIB } from '../../../../src/base/sizes.js';
-import { PHASE, SERVES } from '../../../../src/cluster/replication/durableState.js';
 import { FrameCopier, KeyRequest } from '../../../../src/cluster/requests/keyRequest.js';
 import { hasDurableKey } from '../../../../src/cluster/requests/routing/durableRouting.js';
 import {
@@ -15,6 +14,7 @@ import {
 } from '../../../../src/cluster/requests/routing/fastPath.js';
 import { route } from '../../../../src/cluster/requests/routing/route.js';
 import { RouteTable } from '../../../../src/cluster/requests/routing/routeTable.js';
+import { PHASE, SERVES } from '../../../../src/cluster/shared/durableState.js';
 import { LocalClient } from '../../../../src/pipeline/sessions/localClient.js';
 import { DIRECT } from '../../../../src/pipeline/stage.js';
 import { isCall, isReadModifyWrite } from '../../../../src/protocol/commands.js';
@@ -85,7 +85,7 @@ class GeneratedNode {
     this.deps = { view, progress, forwarder, clock: cluster.timers };
     this.#topology = topology;
     view.setTopology(topology);
-    for (const id of PEERS) progress.allocateRow(id);
+    for (const id of PEERS) progress.peers.allocateRow(id);
   }
 
   pick<T>(some: readonly T[]): T {
@@ -105,12 +105,12 @@ class GeneratedNode {
       () => view.setDown(PEERS.filter(() => this.oneIn(5))),
       () => view.setMasterState(this.#masterState(), view.generation + 1),
       () => this.node.setLease(this.oneIn(5) ? 0 : Number.POSITIVE_INFINITY),
-      () => progress.setSkew(this.oneIn(6) ? 2 * MAX_SKEW_MS : 0),
+      () => progress.clocks.setSkew(this.oneIn(6) ? 2 * MAX_SKEW_MS : 0),
       () => {
         replicaState.setReadOnly(this.oneIn(6));
         replicaState.setOldTopology(replicaState.isReadOnly && this.oneIn(2));
       },
-      () => progress.setPeerState(this.pick(PEERS), this.oneIn(2) ? replicaState.flags : 0),
+      () => progress.peers.setFlags(this.pick(PEERS), this.oneIn(2) ? replicaState.flags : 0),
       () => this.#publishDurable(this.oneIn(3) ? this.pick(Object.values(PHASE)) : PHASE.steady),
     ];
     for (const step of steps) if (this.oneIn(3)) step();
@@ -161,7 +161,7 @@ class GeneratedNode {
       progress.durable.setServes(durablePartitionOf(this.#topology, key), level);
     }
     progress.durable.phase = phase;
-    progress.invalidateRoutes();
+    progress.peers.invalidateRoutes();
   }
 
   /** A request of a native client, a Redis client or a peer. */
@@ -208,7 +208,7 @@ class GeneratedNode {
       view: { ...view.masterState, down: view.down, hasConfirmedRoles: view.hasConfirmedRoles },
       flags: progress.replicaState.flags,
       isLeaseValid: progress.replicaState.isLeaseValid,
-      isSkewExceeded: progress.isSkewExceeded,
+      isSkewExceeded: progress.clocks.isSkewExceeded,
       phase: progress.durable.phase,
     });
   }

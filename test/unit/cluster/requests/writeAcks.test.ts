@@ -1,10 +1,10 @@
 import { describe, expect, test } from 'vitest';
-import { ReplicationProgress } from '../../../../src/cluster/replication/replicationProgress.js';
 import {
   type DirectRetry,
   type PendingWrite,
   WriteAcks,
 } from '../../../../src/cluster/requests/quorum/writeAcks.js';
+import { ReplicationProgress } from '../../../../src/cluster/shared/replicationProgress.js';
 import { CHANGE_SET } from '../../../../src/protocol/changes.js';
 import { FrameWriter } from '../../../../src/protocol/frameWriter.js';
 import { STATUS } from '../../../../src/protocol/status.js';
@@ -36,7 +36,7 @@ function responsesTo(...requests: Parameters<typeof encodeFrame>[0]): Uint8Array
 function open() {
   const timers = new ManualTimers();
   const progress = ReplicationProgress.create(1);
-  const [b, c] = [progress.allocateRow('b') ?? -1, progress.allocateRow('c') ?? -1];
+  const [b, c] = [progress.peers.allocateRow('b') ?? -1, progress.peers.allocateRow('c') ?? -1];
   const view = { self: 'a', topology: topologyOf('a', 'b', 'c') };
   const session = new RecordingSession(CLIENT);
   session.execution.slot = 0;
@@ -60,7 +60,7 @@ function open() {
     retry?: DirectRetry,
   ): void => {
     const deadlineMs = timers.monotonicMs() + DEADLINE_MS;
-    const generations = progress.generations();
+    const generations = progress.peers.generations();
     const condition = { owners: () => owners, level: 'quorum', generations, retry } as const;
     acks.expect(session, pendingWrite(7, deadlineMs), condition);
     meanwhile();
@@ -77,10 +77,10 @@ test('a write is acknowledged when a majority of each group has it', () => {
     ['a', 'c'],
     ['a', 'b'],
   ]);
-  progress.advance(b, 0, 100);
+  progress.peers.advance(b, 0, 100);
   timers.advance(100);
   expect(received()).toEqual([]);
-  progress.advance(c, 0, 100);
+  progress.peers.advance(c, 0, 100);
   timers.advance(100);
   expect(received()).toEqual([STATUS.OK]);
 });
@@ -114,18 +114,18 @@ test.each(['directly', 'by the stream'])('a write behind a long copy is confirme
     start: (_, done) => retries.push(done),
   });
   expect(retries).toEqual([]);
-  progress.setCopying(b, true);
+  progress.peers.setCopying(b, true);
   timers.advance(100);
   expect([retries.length, received()]).toEqual([1, []]);
   if (way === 'directly') retries[0]?.();
-  else progress.advance(b, 0, 100);
+  else progress.peers.advance(b, 0, 100);
   timers.advance(100);
   expect(received()).toEqual([STATUS.OK]);
 });
 
 test('a call that writes parts keeps pace with its peers, except one that has stalled', () => {
   const { progress, timers, acks, session, b, c } = open();
-  for (const row of [b, c]) progress.setConnected(row, true);
+  for (const row of [b, c]) progress.peers.setConnected(row, true);
   let steps = 0;
   const step = (): void => {
     steps++;
@@ -141,7 +141,7 @@ test('a call that writes parts keeps pace with its peers, except one that has st
   };
   step();
   expect(stepsAfter(100)).toBe(5);
-  progress.setAckedRound(b, progress.round);
+  progress.peers.setAckedRound(b, progress.round);
   expect([stepsAfter(100), stepsAfter(1000)]).toEqual([5, 10]);
 });
 
@@ -154,12 +154,12 @@ test('responses that need no acknowledgement overtake held writes', () => {
   acks.expect(session, pendingWrite(9, timers.monotonicMs() + 1_000), {
     owners: () => [['a', 'b', 'c']],
     level: 'quorum',
-    generations: progress.generations(),
+    generations: progress.peers.generations(),
   });
   const set = { op: OP.SET, key: 'k', value: 'v', id: 9 };
   acks.response(session, responsesTo({ op: OP.PING, id: 10 }, set, { op: OP.PING, id: 11 }), 0);
   expect(received()).toEqual([8, 10, 11]);
-  progress.advance(b, 0, 100);
+  progress.peers.advance(b, 0, 100);
   timers.advance(100);
   expect(received()).toEqual([8, 10, 11, 7, 9]);
 });
@@ -173,9 +173,9 @@ test('a write without a quorum at its deadline gets OUTCOME_UNKNOWN', () => {
 
 test('a write dropped from the stream before its response does not count', () => {
   const { progress, timers, write, received, b } = open();
-  write([['a', 'b', 'c']], () => progress.markDropped(b));
+  write([['a', 'b', 'c']], () => progress.peers.markDropped(b));
   // The peer's position still advances with later writes.
-  progress.advance(b, 0, 100);
+  progress.peers.advance(b, 0, 100);
   timers.advance(100);
   expect(received()).toEqual([]);
   timers.advance(DEADLINE_MS);
@@ -193,7 +193,7 @@ describe('the direct retry', () => {
     };
     write([['a', 'b', 'c']], () => disrupt(rig), retry);
     expect(callbacks.length).toBe(starts);
-    for (const row of starts === 0 ? [c] : [b, c]) progress.advance(row, 0, 100);
+    for (const row of starts === 0 ? [c] : [b, c]) progress.peers.advance(row, 0, 100);
     timers.advance(100);
     // Once the retry has started, feed positions no longer count.
     expect(received()).toEqual(starts === 0 ? [STATUS.OK] : []);
@@ -205,8 +205,8 @@ describe('the direct retry', () => {
 
   test('starts when the write was dropped for too many owners', () => {
     expectRetries(({ progress, b, c }) => {
-      progress.markDropped(b);
-      progress.markDropped(c);
+      progress.peers.markDropped(b);
+      progress.peers.markDropped(c);
     }, 1);
   });
 
@@ -223,7 +223,7 @@ describe('the direct retry', () => {
     const condition = {
       owners: () => owners,
       level: 'quorum',
-      generations: progress.generations(),
+      generations: progress.peers.generations(),
       retry: { topologyVersion: 0, start },
     } as const;
     const sets = [1, 2, 3].map((id) => ({ op: OP.SET, key: 'k', value: 'v', id }));
@@ -236,6 +236,6 @@ describe('the direct retry', () => {
   });
 
   test('does not start while a quorum is still possible', () => {
-    expectRetries(({ progress, b }) => progress.markDropped(b), 0);
+    expectRetries(({ progress, b }) => progress.peers.markDropped(b), 0);
   });
 });

@@ -22,7 +22,7 @@ class Rig extends LinkedPipelines {
       feedBytes: FEED_BYTES,
     });
     const { pipeline, progress } = this.#a;
-    for (const id of 'bc') progress.setConnected(progress.allocateRow(id) ?? -1, true);
+    for (const id of 'bc') progress.peers.setConnected(progress.peers.allocateRow(id) ?? -1, true);
     const submit = pipeline.submitLocal.bind(pipeline);
     vi.spyOn(pipeline, 'submitLocal').mockImplementation((session, frame) => {
       const ids: number[] = [];
@@ -40,7 +40,7 @@ class Rig extends LinkedPipelines {
 
   acknowledge(ids: string): void {
     const { progress } = this.#a;
-    for (const id of ids) progress.advance(progress.rowOf(id) ?? -1, 0, FEED_BYTES);
+    for (const id of ids) progress.peers.advance(progress.peers.rowOf(id) ?? -1, 0, FEED_BYTES);
     this.run(50);
   }
 
@@ -102,9 +102,9 @@ test.each([
   const { view, forwarder } = rig.node('a');
   const key = [...'klmnopqrstuvwxyz'].find((it) => view.masterOf(Buffer.from(it))?.id === 'b');
   const { progress } = rig.node('b');
-  const row = progress.allocateRow('c') ?? -1;
-  progress.setConnected(row, true);
-  progress.advance(row, 0, FEED_BYTES);
+  const row = progress.peers.allocateRow('c') ?? -1;
+  progress.peers.setConnected(row, true);
+  progress.peers.advance(row, 0, FEED_BYTES);
   rig.acknowledge('bc');
   // Nothing replicates here, so c must not be part of a quorum.
   rig.node('c').stalled = [];

@@ -2,7 +2,7 @@
 
 import type { Quota } from '../../../../src/base/databases.js';
 import { seededRandom } from '../../../../src/base/random.js';
-import { ReplicationProgress } from '../../../../src/cluster/replication/replicationProgress.js';
+import { ReplicationProgress } from '../../../../src/cluster/shared/replicationProgress.js';
 import { Forwarder } from '../../../../src/cluster/transport/forwarder.js';
 import { NO_CREDENTIALS } from '../../../../src/cluster/transport/peerCredentials.js';
 import type { Link, PeerLinkDeps } from '../../../../src/cluster/transport/peerLink.js';

@@ -1,6 +1,6 @@
 import { FanOut } from '../../../../src/cluster/replication/fanOut.js';
-import { ReplicationProgress } from '../../../../src/cluster/replication/replicationProgress.js';
 import { Sender } from '../../../../src/cluster/replication/sender.js';
+import { ReplicationProgress } from '../../../../src/cluster/shared/replicationProgress.js';
 import type { ResponseCallback } from '../../../../src/pipeline/sessions/localClient.js';
 import { ResponseReader } from '../../../../src/protocol/responseReader.js';
 import { ClusterView } from '../../../../src/topology/view.js';
@@ -53,7 +53,7 @@ export class Pair {
   ) {
     this.node = new Rig({ feedBytes, lanes, arenas, memoryBytes: arenas * 16 * MIB });
     this.progress = ReplicationProgress.create(lanes * arenas);
-    this.row = this.progress.allocateRow('b') ?? 0;
+    this.row = this.progress.peers.allocateRow('b') ?? 0;
     this.otherLane = this.node.onLane(1);
     this.node.store.publish(true, 'peers');
     this.feeds = this.node.store.openAllFeeds('peers');
@@ -99,7 +99,7 @@ export class Pair {
   /** Whether the peer has acknowledged everything read from both lanes. */
   get allAcked(): boolean {
     const { positionOf } = this;
-    return [0, 1].every((lane) => this.progress.hasApplied(this.row, lane, positionOf(lane)));
+    return [0, 1].every((lane) => this.progress.peers.hasApplied(this.row, lane, positionOf(lane)));
   }
 
   readonly positionOf = (lane: number): number => this.feeds[lane]?.position ?? 0;

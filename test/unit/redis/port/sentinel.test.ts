@@ -43,7 +43,7 @@ function start(ids = IDS) {
     timers,
     limits: {},
     pubSub: { subscriptions },
-    progress: { isPeerRecovering: () => false },
+    progress: { peers: { isRecovering: () => false } },
     guard: (task: () => void) => task(),
   } as unknown as ProtocolHost;
   const hosts = () => [...mastersOf(thread).values()].map((node) => node?.host);

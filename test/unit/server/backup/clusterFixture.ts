@@ -3,7 +3,7 @@ import { setImmediate } from 'node:timers/promises';
 import { firstVersionAt } from '../../../../src/base/versionTime.js';
 import { localBatchSender } from '../../../../src/cluster/repair/batches.js';
 import { tombstoneRequest } from '../../../../src/cluster/replication/replicaRequests.js';
-import { ReplicationProgress } from '../../../../src/cluster/replication/replicationProgress.js';
+import { ReplicationProgress } from '../../../../src/cluster/shared/replicationProgress.js';
 import { requestFrame } from '../../../../src/protocol/request.js';
 import { RequestReader } from '../../../../src/protocol/requestReader.js';
 import { FLAG_VERSION, OP_MERGE } from '../../../../src/protocol/wire.js';

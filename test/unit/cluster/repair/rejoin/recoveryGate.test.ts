@@ -4,7 +4,7 @@ import { beforeEach, expect, test, vi } from 'vitest';
 import { RecoveryGate } from '../../../../../src/cluster/repair/rejoin/recoveryGate.js';
 import { RepairRecord } from '../../../../../src/cluster/repair/rejoin/repairRecord.js';
 import { shutdownMarkerFile } from '../../../../../src/cluster/repair/rejoin/shutdownMarker.js';
-import { ReplicationProgress } from '../../../../../src/cluster/replication/replicationProgress.js';
+import { ReplicationProgress } from '../../../../../src/cluster/shared/replicationProgress.js';
 import { systemDevice } from '../../../../../src/persistence/disk/device.js';
 import { applyChange } from '../../../../../src/topology/change.js';
 import { ClusterView } from '../../../../../src/topology/view.js';

@@ -18,7 +18,7 @@ function threeNodes(recovering = '') {
       stats: a.stats,
       clock: a.clock,
       sendLocal: a.send,
-      progress: { isPeerRecovering: (id) => id === recovering },
+      progress: { peers: { isRecovering: (id) => id === recovering } },
       client: { storeOf: (id) => (id === 'b' ? b : c).link },
     };
     const request = { successorsOf: () => ['b', 'c'], shouldContinue: () => true };

@@ -10,7 +10,7 @@ import {
   type LastContactStore,
   StaleReplicaCheck,
 } from '../../../../../src/cluster/repair/rejoin/staleReplicaCheck.js';
-import { ReplicationProgress } from '../../../../../src/cluster/replication/replicationProgress.js';
+import { ReplicationProgress } from '../../../../../src/cluster/shared/replicationProgress.js';
 import { systemDevice } from '../../../../../src/persistence/disk/device.js';
 import type { SendRequest } from '../../../../../src/pipeline/scan.js';
 import { ResponseReader } from '../../../../../src/protocol/responseReader.js';

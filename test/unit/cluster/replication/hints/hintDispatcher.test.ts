@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
 import { HintBuffer } from '../../../../../src/cluster/replication/hints/hintBuffer.js';
 import { HintDispatcher } from '../../../../../src/cluster/replication/hints/hintDispatcher.js';
-import { ReplicationProgress } from '../../../../../src/cluster/replication/replicationProgress.js';
 import { Sender } from '../../../../../src/cluster/replication/sender.js';
+import { ReplicationProgress } from '../../../../../src/cluster/shared/replicationProgress.js';
 import { STATUS } from '../../../../../src/protocol/status.js';
 import { encodeRequest, OP } from '../../../../support/wire.js';
 import { NO_LOCAL_STORE } from '../../support/pair.js';
@@ -12,7 +12,7 @@ const LIMITS = { window: 1000, capacity: 1000 };
 /** A dispatcher with one hint for node b, and the frames it sends. */
 function open() {
   const progress = ReplicationProgress.create(1);
-  const row = progress.allocateRow('b') ?? 0;
+  const row = progress.peers.allocateRow('b') ?? 0;
   const hints = new HintBuffer({ bytes: 1000, ageMs: 10_000 });
   const record = encodeRequest({ op: OP.MERGE, key: 'k', value: 'v', version: 1n });
   hints.add('b', { key: 'k', version: 1n, record }, 0);
@@ -23,10 +23,10 @@ function open() {
     limits: LIMITS,
     onDropped: () => {
       dispatcher.abandonBatch();
-      progress.markDropped(row);
+      progress.peers.markDropped(row);
     },
     onFutureTimestamp: (_, tooNew) => dispatcher.defer(tooNew, 0),
-    onRejected: () => progress.markDropped(row),
+    onRejected: () => progress.peers.markDropped(row),
   });
   sender.connect((frame) => sent.push(frame));
   const dispatcher = new HintDispatcher({
