@@ -473,21 +473,21 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
   'unanswered-write-repeated': {
     scenario: 'replaced',
     from: 6,
-    file: 'src/cluster/requests/forwarding/relay.js',
-    find: '!isUnsent && !calls.isRepeatable(request.bytes)',
+    file: 'src/cluster/requests/forwarding/lostResponse.js',
+    find: '!isUnsent && !calls.isRepeatable(request)',
     replace: 'false',
     description: 'a write is sent again after another client has replaced it',
   },
   'restarted-node-serves': {
     scenario: 'replaced',
-    file: 'src/cluster/requests/routing/routing.js',
+    file: 'src/cluster/requests/routing/cacheRouting.js',
     find: 'isForMaster && !isCutOff(view)',
     replace: 'false',
     description: 'a node that has just started serves its old copies',
   },
   'thawed-master-serves': {
     scenario: 'replaced',
-    file: 'src/cluster/requests/routing/routing.js',
+    file: 'src/cluster/requests/routing/cacheRouting.js',
     find: 'mayActAsMaster(view, progress, key) ? LOCAL',
     replace: 'isRead(opcode) || mayActAsMaster(view, progress, key) ? LOCAL',
     description: 'a master that was frozen serves reads without a lease',
@@ -644,7 +644,7 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
   },
   'chain-acknowledged-early': {
     scenario: 'failover',
-    file: 'src/cluster/requests/routing/routing.js',
+    file: 'src/cluster/requests/routing/cacheRouting.js',
     find: 'routed.includes(id)',
     replace: 'id === view.self',
     description: 'the head of a chain acknowledges a write before the tail has it',
@@ -665,9 +665,9 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
   },
   'overtaken-request-retried': {
     scenario: 'relay',
-    file: 'src/cluster/requests/forwarding/relay.js',
-    find: 'finished.mayInclude(request)',
-    replace: 'false',
+    file: 'src/cluster/requests/forwarding/retryOrder.js',
+    find: 'written.add(key)',
+    replace: 'void 0',
     description: 'a relayed request is retried after a later write of its key has run',
   },
   'master-without-handover': {

@@ -62,9 +62,11 @@ import { ReadYourWrites, type ReadYourWritesDeps } from './delivery/readYourWrit
 import { RecentWrites } from './delivery/recentWrites.js';
 import { Dispatcher, type DispatcherDeps } from './dispatcher.js';
 import { allowUnfenced, checkFence, isFenced } from './fenceCheck.js';
-import { FOR_MASTER, handleIndirect } from './forwarding/peerRequests.js';
+import { handleIndirect } from './forwarding/indirect.js';
+import { FOR_MASTER } from './forwarding/peerRequests.js';
 import { Relay } from './forwarding/relay.js';
 import { FrameCopier, KeyRequest } from './keyRequest.js';
+import { PeerHealth } from './peerHealth.js';
 import type { DurableAcks } from './quorum/durableAcks.js';
 import { isCurrentPeekFrame } from './quorum/peekFrame.js';
 import { hasCommonRoutes, hasDurableKey } from './routing/durableRouting.js';
@@ -72,7 +74,6 @@ import { hasEvictedRead, isEvictedRead } from './routing/evictedRead.js';
 import { FailoverRouting } from './routing/failoverRouting.js';
 import { detectTimeJumps, hasSteadyRoles, isLocalFrame } from './routing/fastPath.js';
 import { LocalReads } from './routing/localReads.js';
-import { PeerHealth } from './routing/peerHealth.js';
 
 export interface CoordinatorDeps
   extends Omit<DispatcherDeps, 'readYourWrites' | 'health' | 'failover' | 'onSessionIdle'>,
@@ -126,7 +127,6 @@ export class Coordinator implements Stage {
   /** The frames that are held until the earlier requests of their session have finished. */
   readonly #blocked = new Map<Session, FrameQueue>();
   readonly #unsubscribes: readonly (() => void)[];
-  #down: readonly string[] = [];
   #hasTopology = false;
   #hasPeers = false;
   /** Defined only under range partitioning, which splits ranges by their load. */
@@ -173,30 +173,16 @@ export class Coordinator implements Stage {
 
   #applyTopology(): void {
     this.#dispatcher.onTopology();
-    this.#health.onTopology();
-    const { view, forwarder, sampler } = this.#deps;
+    const { view, sampler } = this.#deps;
     this.#sampler = view.topology?.partitioner === 'range' ? sampler : undefined;
     this.#hasTopology = view.placement !== undefined;
     this.#hasPeers = view.hasPeers;
-    forwarder.setPeers(view.peers);
+    this.#health.onTopology();
   }
 
-  /**
-   * Resets the link to a member that is declared dead or unreachable, so that its requests fail now
-   * and cannot run there later. A member that is shutting down keeps its link, because it still
-   * responds. The link to a member that has returned is reopened without waiting for the backoff.
-   */
   #applyLiveness(): void {
-    const { view, forwarder } = this.#deps;
-    if (view.hasConfirmedRoles) this.#dispatcher.retryWaiting();
-    const before = this.#down;
-    this.#down = [...view.down, ...view.masterState.unreachable];
-    for (const id of this.#down)
-      if (!before.includes(id) && !view.isStopping(id)) forwarder.reconnect(id);
-    for (const id of before) {
-      const member = this.#down.includes(id) ? undefined : view.memberOf(id);
-      if (member && id !== view.self && !forwarder.canReach(member)) forwarder.reconnect(id);
-    }
+    if (this.#deps.view.hasConfirmedRoles) this.#dispatcher.retryWaiting();
+    this.#health.onLiveness();
   }
 
   /** Returns the requests of the frame that are to be executed locally, if any. */

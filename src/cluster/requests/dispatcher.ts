@@ -37,18 +37,15 @@ import { latestTimeMs, type ReadYourWrites, skewDelayMs } from './delivery/readY
 import { Forwarding, HEDGE_MS } from './forwarding/forwarding.js';
 import { type KeyClaim, KeyOrder } from './keyOrder.js';
 import { frameOf, type KeyRequest } from './keyRequest.js';
+import type { PeerHealth } from './peerHealth.js';
+import { canReach } from './peerHealth.js';
 import { AckConditions } from './quorum/ackConditions.js';
 import { OwnerSets } from './quorum/ownerSets.js';
 import { PeekBatcher, type PeekBatcherDeps } from './quorum/peekBatch.js';
-import { canReach, type QuorumReadRequest, readFromOwners } from './quorum/quorumRead.js';
+import { type QuorumReadRequest, readFromOwners } from './quorum/quorumRead.js';
 import { ReadComparison } from './quorum/readBatch.js';
 import { VersionCheck } from './quorum/versionCheck.js';
 import type { AckCondition, WriteAcks } from './quorum/writeAcks.js';
-import { ownerForEvictedRead, type ReadDeps } from './routing/evictedRead.js';
-import type { FailoverRouting } from './routing/failoverRouting.js';
-import { detectTimeJumps } from './routing/fastPath.js';
-import type { PeerHealth } from './routing/peerHealth.js';
-import { type RouteDeps, route } from './routing/route.js';
 import {
   awaitsDemotion,
   countedOwners,
@@ -57,7 +54,11 @@ import {
   needsNewOwners,
   type Route,
   readingOwner,
-} from './routing/routing.js';
+} from './routing/cacheRouting.js';
+import { ownerForEvictedRead, type ReadDeps } from './routing/evictedRead.js';
+import type { FailoverRouting } from './routing/failoverRouting.js';
+import { detectTimeJumps } from './routing/fastPath.js';
+import { type RouteDeps, route } from './routing/route.js';
 
 export interface DispatcherDeps extends ReadDeps, Pick<PeekBatcherDeps, 'callLocalFrame'> {
   /** The limit on one session's waiting request bytes. */
@@ -65,7 +66,7 @@ export interface DispatcherDeps extends ReadDeps, Pick<PeekBatcherDeps, 'callLoc
   readonly acks: Pick<WriteAcks, 'expect' | 'cancel' | 'whenAcknowledged'>;
   readonly readYourWrites: ReadYourWrites;
   readonly calls: Pipeline['calls'];
-  readonly health: Pick<PeerHealth, 'stateOf'>;
+  readonly health: PeerHealth;
   readonly failover: FailoverRouting;
   /** Executes a frame on this node, bypassing the request stages. */
   readonly submit: (session: Session, frame: Uint8Array) => void;
@@ -148,8 +149,8 @@ export class Dispatcher {
     const { view, progress, calls, health } = deps;
     // A client that chooses its owners has given up on the master too, as a second witness.
     const isDown: RouteDeps['isDown'] = (member, { choosesOwners }) => {
-      const state = health.stateOf(member);
-      return state === 'down' || (state === 'doubtful' && choosesOwners);
+      const verdict = health.verdictOn(member);
+      return verdict === 'down' || (verdict === 'doubtful' && choosesOwners);
     };
     this.#routeDeps = { view, progress, calls, isDown, reachable: this.#reachable };
     const ownerSets = new OwnerSets(deps);
@@ -544,11 +545,11 @@ export class Dispatcher {
 
   /** How long a request waits for a master, if its deadline allows. */
   #maxWaitMs({ waitsLikeRedis, opcode, key }: KeyRequest): number {
-    const { view, progress, failover } = this.#deps;
+    const { view, progress, health } = this.#deps;
     // `getOrSet` can call its loader without these. A master that is only silent may be busy.
     if (opcode === OP_LEASE || opcode === OP_FILL) {
       const master = view.masterOf(key);
-      if (!master || lacksMaster(view, progress, key) || !failover.mayRespond(master)) return 0;
+      if (!master || lacksMaster(view, progress, key) || !health.mayRespond(master)) return 0;
     }
     const isSplit = view.isInMinority || (!view.hasMajority && view.isInSyncMemberDown);
     if (isSplit && isCutOff(view)) return MINORITY_WAIT_MS;
@@ -603,7 +604,7 @@ export class Dispatcher {
   #readEvicted(request: KeyRequest): Decision {
     const { session, key, bytes, deadlineMs } = request;
     const owner = ownerForEvictedRead(this.#deps, session, key);
-    if (owner === undefined || this.#deps.health.stateOf(owner) !== 'up') return 'run';
+    if (owner === undefined || this.#deps.health.verdictOn(owner) !== 'up') return 'run';
     if (!this.#beginWait(request) || this.#awaitLocalRequests(request) === 'taken') return 'taken';
     const nowMs = this.#deps.clock.monotonicMs();
     // A miss is a valid response, so a slow or failing owner must not fail the read.
@@ -630,7 +631,7 @@ export class Dispatcher {
     const { ids, unreachable, lost } = readYourWrites.requiredNodes(tokenState, base.id);
     // A token adds to what the master has, and so does not replace it.
     const master = request.routesToMaster ? view.masterOf(key) : undefined;
-    if (master && master.id !== base.id && health.stateOf(master) === 'up') ids.add(master.id);
+    if (master && master.id !== base.id && health.verdictOn(master) === 'up') ids.add(master.id);
     // A primary has every acknowledged write, so a plain read is enough. The exception is a
     // failover: a node that issued the token is unreachable, and its successor may lack its writes.
     if (unreachable.length === 0 && (view.hasPrimaries || (ids.size === 0 && !lost))) return 'run';

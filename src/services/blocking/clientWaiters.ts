@@ -5,7 +5,7 @@
 import { ignore } from '../../base/ignore.js';
 import type { Runtime } from '../../base/runtime.js';
 import type { Timer } from '../../base/timers.js';
-import { forwardRequest } from '../../cluster/requests/forwarding/peerRequests.js';
+import { forwardRequest } from '../../cluster/requests/forwarding/indirect.js';
 import type { Forwarder } from '../../cluster/transport/forwarder.js';
 import type { ResponseCallback } from '../../pipeline/sessions/localClient.js';
 import { STATUS } from '../../protocol/status.js';

@@ -50,7 +50,8 @@ import {
 } from '../../replication/watermarkCheck.js';
 import type { ReplicationProgress } from '../../shared/replicationProgress.js';
 import { sendWithFailover } from '../forwarding/hedgedRequest.js';
-import { canReach, type ReplicaAccess } from '../quorum/quorumRead.js';
+import { canReach } from '../peerHealth.js';
+import type { ReplicaAccess } from '../quorum/quorumRead.js';
 import { WatermarkAnnouncer } from './watermarkAnnouncer.js';
 
 export interface ReadYourWritesDeps extends Omit<ReplicaAccess, 'callLocal'> {

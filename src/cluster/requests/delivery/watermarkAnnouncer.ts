@@ -8,7 +8,8 @@ import type { ResponseCallback } from '../../../pipeline/sessions/localClient.js
 import type { Watermark } from '../../../protocol/sessionToken.js';
 import { STATUS } from '../../../protocol/status.js';
 import type { Member } from '../../../topology/topology.js';
-import { canReach, type ReplicaAccess } from '../quorum/quorumRead.js';
+import { canReach } from '../peerHealth.js';
+import type { ReplicaAccess } from '../quorum/quorumRead.js';
 
 export interface WatermarkAnnouncerDeps
   extends Pick<ReplicaAccess, 'view' | 'forwarder' | 'timers'> {

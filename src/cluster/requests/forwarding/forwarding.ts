@@ -16,7 +16,6 @@
 
 import { invariant } from '../../../base/invariant.js';
 import { versionTimeMs } from '../../../base/versionTime.js';
-import type { Pipeline } from '../../../pipeline/pipeline.js';
 import { responseWithId } from '../../../pipeline/stages/responses.js';
 import type { ResponseReader } from '../../../protocol/responseReader.js';
 import { FIRST_ERROR, STATUS } from '../../../protocol/status.js';
@@ -26,16 +25,23 @@ import { decodeReplicaResponse, peekRequest } from '../../replication/replicaReq
 import type { PendingRequest } from '../../transport/forwarder.js';
 import { latestTimeMs, type ReadYourWrites, skewDelayMs } from '../delivery/readYourWrites.js';
 import type { KeyRequest } from '../keyRequest.js';
+import { canReach, type PeerHealth } from '../peerHealth.js';
 import { mayUseElements, sendTo, syncKey } from '../quorum/keySync.js';
 import type { ReplicaAccess } from '../quorum/quorumRead.js';
 import type { FailoverRouting, Targets } from '../routing/failoverRouting.js';
 import { sendWithFailover } from './hedgedRequest.js';
-import { forwardRequest } from './peerRequests.js';
+import { forwardRequest } from './indirect.js';
+import {
+  hasUnknownOutcome,
+  isNotServing,
+  isRefusal,
+  type LostResponseDeps,
+} from './lostResponse.js';
 
 /** Exactly one of the four callbacks is called for each request. */
-export interface ForwardingDeps extends ReplicaAccess {
+export interface ForwardingDeps extends ReplicaAccess, LostResponseDeps {
   readonly readYourWrites: Pick<ReadYourWrites, 'fetchWatermark' | 'awaitWritesOf'>;
-  readonly calls: Pick<Pipeline['calls'], 'isRepeatable'>;
+  readonly health: Pick<PeerHealth, 'maySendTo'>;
   readonly failover: FailoverRouting;
   readonly respond: (request: KeyRequest, response: Uint8Array) => void;
   readonly reject: (request: KeyRequest, status: number) => void;
@@ -49,16 +55,6 @@ export interface ForwardingDeps extends ReplicaAccess {
 export const HEDGE_MS = 250;
 /** The longest time for which a response waits until this node has fetched the result. */
 const FETCH_RESULT_MS = 250;
-
-/** Whether a peer has refused a request without running it, so that another owner may try. */
-export function isRefusal({ status }: ResponseReader): boolean {
-  return status === STATUS.UNAVAILABLE || isNotServing(status);
-}
-
-/** Whether a peer has refused a request because it is not the master, or has no lease. */
-function isNotServing(status: number): boolean {
-  return status === STATUS.NOT_MASTER || status === STATUS.NO_MASTER;
-}
 
 export class Forwarding {
   readonly #deps: ForwardingDeps;
@@ -99,7 +95,7 @@ export class Forwarding {
       send,
       shouldRetry: (response) => {
         const isAwaited = request.session.isOpen && clock.monotonicMs() < deadlineMs;
-        return (response ? isRefusal(response) : mayReadAnyOwner) && isAwaited;
+        return (response ? isRefusal(response.status) : mayReadAnyOwner) && isAwaited;
       },
       done: (response, target) => {
         if (response === undefined) this.#onUnanswered(request, isUnsent);
@@ -111,7 +107,7 @@ export class Forwarding {
 
   #send(request: KeyRequest, target: Member, isForCopy: boolean, pending: PendingRequest): void {
     invariant(request.state === 'waiting', 'a request holds its key while it is forwarded');
-    const { view, clock, failover, runLocally, reject } = this.#deps;
+    const { view, clock, health, runLocally, reject } = this.#deps;
     const { bytes, deadlineMs, session } = request;
     const usesOnlyMaster = session.routesToMaster && session.tokenState === undefined;
     const routesToMaster = request.routesToMaster && !isForCopy;
@@ -125,7 +121,7 @@ export class Forwarding {
           this.#awaitTargetClock(request, target, () => {
             if (clock.monotonicMs() >= deadlineMs) reject(request, STATUS.TIMEOUT);
             // The steps so far have waited for the target, and may have found it failed.
-            else if (!failover.maySendTo(target)) pending.callback(undefined, true);
+            else if (!health.maySendTo(target)) pending.callback(undefined, true);
             else send();
           }),
         );
@@ -148,7 +144,7 @@ export class Forwarding {
       else proceed();
     };
     const probe = { id: 0, deadlineMs: pending.deadlineMs, callback, onSlow: () => callback() };
-    if (forwarder.canReach(target)) forwarder.send(target, CLOCK_REQUEST, probe);
+    if (canReach(this.#deps, target)) forwarder.send(target, CLOCK_REQUEST, probe);
     else proceed();
   }
 
@@ -211,7 +207,7 @@ export class Forwarding {
   #relay(request: KeyRequest, target: Member, response: ResponseReader): void {
     const { failover, respond } = this.#deps;
     const relayed = responseWithId(request.id, response);
-    if (!request.isRead && !isRefusal(response)) {
+    if (!request.isRead && !isRefusal(response.status)) {
       failover.onWrite(request, target);
       request.session.onWrittenBy(target.id);
     }
@@ -265,8 +261,9 @@ export class Forwarding {
   }
 
   #onUnanswered(request: KeyRequest, isUnsent: boolean): void {
-    const { clock, calls, reject, retry } = this.#deps;
-    if (!isUnsent && !calls.isRepeatable(request.bytes)) reject(request, STATUS.OUTCOME_UNKNOWN);
+    const { clock, reject, retry } = this.#deps;
+    if (hasUnknownOutcome(this.#deps, request.bytes, isUnsent))
+      reject(request, STATUS.OUTCOME_UNKNOWN);
     else if (clock.monotonicMs() >= request.deadlineMs) reject(request, STATUS.TIMEOUT);
     else retry(request);
   }

@@ -5,13 +5,11 @@
  *
  * Requests in flight lock their keys (`lockKeys`) only when the link no longer keeps the order: the
  * table has changed, a request of the session takes another path, or a relayed one has failed.
- * Later requests for those keys then wait in the dispatcher, which also takes over the retries.
+ * Later requests for those keys then wait in the dispatcher, which also takes over the retries
+ * (`retryOrder.ts`).
  *
  * The calls that the Redis port has sorted by peer are relayed as batches, without an object for
  * each. They get their objects in the same cases, and if their responses are out of order.
- *
- * A failed request is retried only if it has had no effect, and no later write of its key may have
- * run. A read of one key is retried even so, and counts if the key is then still older than it.
  */
 import { ignore } from '../../../base/ignore.js';
 import { invariant } from '../../../base/invariant.js';
@@ -20,7 +18,7 @@ import type { Pipeline } from '../../../pipeline/pipeline.js';
 import { releaseWaiting, reserveWaiting } from '../../../pipeline/sessions/memoryBudget.js';
 import type { Session } from '../../../pipeline/sessions/session.js';
 import { u32At } from '../../../protocol/bytes.js';
-import { isCall, isCallPart, isRead } from '../../../protocol/commands.js';
+import { isCallPart, isRead } from '../../../protocol/commands.js';
 import { decodeLevel, isLevelOne } from '../../../protocol/consistencyLevel.js';
 import { firstRequest, RequestReader } from '../../../protocol/requestReader.js';
 import { responseMessage } from '../../../protocol/response.js';
@@ -39,15 +37,16 @@ import type { Forwarder, PendingRequest } from '../../transport/forwarder.js';
 import type { RequestBatch } from '../../transport/pendingBatch.js';
 import type { RecentWrites } from '../delivery/recentWrites.js';
 import type { Dispatcher } from '../dispatcher.js';
-import { hashKey, type KeyClaim } from '../keyOrder.js';
 import { DEFAULT_TIMEOUT_MS, FrameCopier, KeyRequest, orderHashOf } from '../keyRequest.js';
+import type { PeerHealth } from '../peerHealth.js';
 import type { WriteAcks } from '../quorum/writeAcks.js';
 import type { FailoverRouting } from '../routing/failoverRouting.js';
 import type { LocalReads } from '../routing/localReads.js';
-import type { PeerHealth } from '../routing/peerHealth.js';
 import { RouteTable } from '../routing/routeTable.js';
-import { HEDGE_MS, isRefusal } from './forwarding.js';
+import { HEDGE_MS } from './forwarding.js';
+import { hasUnknownOutcome, isRefusal } from './lostResponse.js';
 import { FOR_MASTER, prefixFor } from './peerRequests.js';
+import { type LockingRequest, SharedLock } from './retryOrder.js';
 
 export interface RelayDeps extends Pick<NodeContext, 'view' | 'progress' | 'clock'> {
   readonly forwarder: Forwarder;
@@ -63,21 +62,11 @@ export interface RelayDeps extends Pick<NodeContext, 'view' | 'progress' | 'cloc
   readonly localReads: Pick<LocalReads, 'holderFor'>;
 }
 
-/** The lock on a key: for one relayed read, or all relayed requests of that key if any writes. */
-interface SharedLock extends KeyClaim {
-  /** The requests that share the lock, in the order in which they were sent. */
-  readonly requests: readonly RelayedRequest[];
-  unsettled: number;
-  /** The `position` of the first request that is to be retried; `Infinity` if none has failed. */
-  retryFrom: number;
-}
-
-class RelayedRequest implements PendingRequest {
+class RelayedRequest implements PendingRequest, LockingRequest {
   /** The request id on the link, which replaces `clientId` there. */
   id = 0;
   readonly owner: SessionRelay;
   readonly target: Member;
-  /** The sequence number among all relayed requests of the thread. */
   readonly position: number;
   readonly clientId: number;
   readonly opcode: number;
@@ -95,13 +84,11 @@ class RelayedRequest implements PendingRequest {
   slowAtMs: number | undefined = undefined;
   /** The routing slot of a write, and -1 for a read. */
   writtenSlot = -1;
-  /** `failed`: the client has had no response, and the request has had no effect. */
-  state: 'sent' | 'failed' | 'responded' = 'sent';
+  state: LockingRequest['state'] = 'sent';
   /** The neighbors in the session's doubly linked list of relayed requests that have no lock. */
   previous: RelayedRequest | undefined = undefined;
   next: RelayedRequest | undefined = undefined;
-  lock: SharedLock | undefined = undefined;
-  /** The peer has already responded to a later write of the session, so a retry is not allowed. */
+  lock: SharedLock<RelayedRequest> | undefined = undefined;
   isOvertaken = false;
 
   constructor(
@@ -148,15 +135,17 @@ class RelayedRequest implements PendingRequest {
     return this.buffer.subarray(this.keyAt, this.keyEnd);
   }
 
-  /** Converts the request for a retry by the dispatcher, and keeps its deadline. */
-  toKeyRequest(session: Session, unsharded: number, nowMs: number): KeyRequest {
+  /** Converts the request for the dispatcher, and keeps its deadline. See `Retry.isPassed`. */
+  toRetry({ view, progress, clock }: RelayDeps, session: Session, isPassed: boolean): KeyRequest {
     const { bytes } = this;
     const reader = firstRequest(bytes);
     const arrivalMs = this.deadlineMs - this.timeoutMs;
     const copier = new FrameCopier(bytes);
     const level = decodeLevel(reader.level) ?? 'one';
-    const request = new KeyRequest(session, copier, reader, level, arrivalMs, unsharded);
-    request.isOverdue = nowMs - arrivalMs >= HEDGE_MS;
+    const request = new KeyRequest(session, copier, reader, level, arrivalMs, view.unsharded);
+    const ageMs = clock.monotonicMs() - arrivalMs;
+    request.isOverdue = ageMs >= HEDGE_MS;
+    if (isPassed) request.writtenBeforeMs = clock.nowMs() - ageMs - progress.clocks.clockSpreadMs;
     return request;
   }
 }
@@ -169,7 +158,7 @@ class RelayedBatch implements RequestBatch {
   readonly target: Member;
   readonly frame: Uint8Array;
   readonly count: number;
-  /** That of its first call; see `RelayedRequest`. */
+  /** That of its first call; see `LockingRequest`. */
   readonly position: number;
   readonly deadlineMs: number;
   /** The index and the offset of the first call without a response. */
@@ -199,7 +188,7 @@ class RelayedBatch implements RequestBatch {
 
   onResponse(index: number, response: ResponseReader | undefined): void {
     if (this.requests === undefined) {
-      if (index === this.next && response !== undefined && !isRefusal(response)) {
+      if (index === this.next && response !== undefined && !isRefusal(response.status)) {
         this.owner.onBatchResponse(this, response);
         return;
       }
@@ -545,7 +534,7 @@ export class SessionRelay {
   }
 
   #lock(keyHash: number, isRead: boolean, requests: readonly RelayedRequest[]): void {
-    const lock = { keyHash, isRead, requests, unsettled: requests.length, retryFrom: Infinity };
+    const lock = new SharedLock(keyHash, isRead, requests);
     for (const request of requests) {
       invariant(request.lock === undefined, 'a relayed request locks its key once');
       request.lock = lock;
@@ -566,13 +555,13 @@ export class SessionRelay {
 
   /** `response` is undefined if the link has failed or the deadline has passed. */
   onResponse(request: RelayedRequest, response: ResponseReader | undefined, isUnsent: boolean) {
-    const { calls, recentWrites } = this.#deps;
+    const { recentWrites } = this.#deps;
     const { target, lock, isRead, position } = request;
-    if (response === undefined && !isUnsent && !calls.isRepeatable(request.bytes))
+    if (response === undefined && hasUnknownOutcome(this.#deps, request.bytes, isUnsent))
       this.#reject(request, STATUS.OUTCOME_UNKNOWN);
-    else if (response === undefined || isRefusal(response)) this.#fail(request);
+    else if (response === undefined || isRefusal(response.status)) this.#fail(request);
     // This read ran without an earlier write of its key, which has failed. Both are retried.
-    else if (isRead && lock !== undefined && lock.retryFrom < position) this.#fail(request);
+    else if (isRead && lock?.hasFailedBefore(request)) this.#fail(request);
     else {
       if (!isRead) {
         recentWrites.record(target, request.buffer, request.at);
@@ -580,7 +569,7 @@ export class SessionRelay {
       }
       this.#relay.respond(this.#session, request.clientId, response);
       // `respond` may deliver earlier responses, upon which the session may have locked its keys.
-      if (request.lock !== undefined) this.#settle(request, 'responded');
+      if (request.lock !== undefined) this.#finish(request, 'responded');
       else {
         if (!isRead) this.#noteWrite(request.target, position);
         this.#unlink(request);
@@ -604,7 +593,7 @@ export class SessionRelay {
   #reject(request: RelayedRequest, status: number): void {
     this.lockKeys();
     this.#deliverStatus(request, status);
-    this.#settle(request, 'responded');
+    this.#finish(request, 'responded');
   }
 
   #deliverStatus({ clientId: id, opcode }: RelayedRequest, status: number): void {
@@ -617,80 +606,18 @@ export class SessionRelay {
 
   #fail(request: RelayedRequest): void {
     this.lockKeys();
-    if (!request.isOvertaken && !request.isPart) this.#settle(request, 'failed');
+    if (!request.isOvertaken && !request.isPart) this.#finish(request, 'failed');
     else this.#reject(request, this.#failureOf(request));
   }
 
-  #settle(request: RelayedRequest, state: 'failed' | 'responded'): void {
-    const lock = request.lock as SharedLock;
-    invariant(request.state === 'sent', 'a relayed request is settled once');
-    request.state = state;
-    if (state === 'failed') lock.retryFrom = Math.min(lock.retryFrom, request.position);
-    if (--lock.unsettled === 0) this.#unlock(lock);
+  /** Once the last request of a key has finished, the dispatcher gets the key and the retries. */
+  #finish(request: RelayedRequest, state: 'failed' | 'responded'): void {
+    const lock = request.lock as SharedLock<RelayedRequest>;
+    if (!lock.finish(request, state)) return;
+    const { retried, rejected } = lock.sortFailures(this.#deps.calls);
+    const retries = retried.map((it) => it.request.toRetry(this.#deps, this.#session, it.isPassed));
+    for (const finished of lock.requests) this.#release(finished);
+    for (const failed of rejected) this.#deliverStatus(failed, this.#failureOf(failed));
+    this.#deps.dispatcher.unlock(this.#session, lock, retries);
   }
-
-  /**
-   * Retries the failed requests of a key. Those sent before a write that may have run are rejected
-   * instead, because a retry would run after that write and so break the session's order. But a
-   * read can check that it has not seen one.
-   */
-  #unlock(lock: SharedLock): void {
-    const { view, progress, dispatcher, calls, clock } = this.#deps;
-    const finished = new WrittenKeys(calls);
-    const retries: KeyRequest[] = [];
-    const rejected: RelayedRequest[] = [];
-    for (const request of lock.retryFrom === Infinity ? [] : lock.requests.toReversed()) {
-      const isPassed = finished.mayInclude(request);
-      const isChecked = isPassed && request.isRead && isOneKey(calls, request);
-      const isRetried = request.state === 'failed' && (!isPassed || isChecked);
-      invariant(!isRetried || !request.isOvertaken, 'a request is not retried after a later write');
-      if (isRetried) {
-        const nowMs = clock.monotonicMs();
-        const retry = request.toKeyRequest(this.#session, view.unsharded, nowMs);
-        const ageMs = nowMs - (request.deadlineMs - request.timeoutMs);
-        if (isChecked)
-          retry.writtenBeforeMs = clock.nowMs() - ageMs - progress.clocks.clockSpreadMs;
-        retries.push(retry);
-      } else if (request.state === 'failed') rejected.push(request);
-      if (!request.isRead && request.state === 'responded') finished.add(request);
-    }
-    for (const request of lock.requests) {
-      invariant(request.state !== 'sent', 'a key stays locked while its requests are in flight');
-      this.#release(request);
-    }
-    for (const request of rejected.reverse())
-      this.#deliverStatus(request, this.#failureOf(request));
-    dispatcher.unlock(this.#session, lock, retries.reverse());
-  }
-}
-
-/** The keys of some writes that share a lock, which for a Redis client covers a whole slot. */
-class WrittenKeys {
-  readonly #calls: RelayDeps['calls'];
-  /** Undefined stands for any key. */
-  readonly #hashes = new Set<number | undefined>();
-
-  constructor(calls: RelayDeps['calls']) {
-    this.#calls = calls;
-  }
-
-  add(write: RelayedRequest): void {
-    this.#hashes.add(this.#hashOf(write));
-  }
-
-  /** Whether a request may use one of them. */
-  mayInclude(request: RelayedRequest): boolean {
-    if (this.#hashes.size === 0) return false;
-    const hash = this.#hashOf(request);
-    return hash === undefined || this.#hashes.has(hash) || this.#hashes.has(undefined);
-  }
-
-  #hashOf(request: RelayedRequest): number | undefined {
-    const { buffer, keyAt, keyEnd } = request;
-    return isOneKey(this.#calls, request) ? hashKey(buffer, keyAt, keyEnd) : undefined;
-  }
-}
-
-function isOneKey(calls: RelayDeps['calls'], { opcode, buffer, at }: RelayedRequest): boolean {
-  return !isCall(opcode) || calls.hasOnlyKey(buffer, at);
 }

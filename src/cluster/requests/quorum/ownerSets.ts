@@ -5,8 +5,9 @@
 import type { ConsistencyLevel } from '../../../protocol/consistencyLevel.js';
 import type { Member, Topology } from '../../../topology/topology.js';
 import { isLevelMet, type OwnerGroups } from '../../replication/consistencyLevel.js';
-import { countedOwners } from '../routing/routing.js';
-import { canReach, type ReplicaAccess } from './quorumRead.js';
+import { canReach } from '../peerHealth.js';
+import { countedOwners } from '../routing/cacheRouting.js';
+import type { ReplicaAccess } from './quorumRead.js';
 
 export type OwnerSetsDeps = Pick<ReplicaAccess, 'view' | 'progress' | 'forwarder' | 'clock'>;
 

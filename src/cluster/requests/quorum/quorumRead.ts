@@ -35,7 +35,6 @@ import {
   TYPE_TAGGED,
 } from '../../../protocol/wire.js';
 import type { Member } from '../../../topology/topology.js';
-import type { ClusterView } from '../../../topology/view.js';
 import { type OwnerGroups, QuorumTracker } from '../../replication/consistencyLevel.js';
 import type { NodeContext } from '../../replication/nodeContext.js';
 import { resolveVersions } from '../../replication/readRepair.js';
@@ -47,20 +46,14 @@ import {
 } from '../../replication/replicaRequests.js';
 import { hasOtherSiblings, joinReplicas } from '../../replication/siblingReplicas.js';
 import type { Forwarder } from '../../transport/forwarder.js';
-import { countedOwners } from '../routing/routing.js';
+import { canReach } from '../peerHealth.js';
+import { countedOwners } from '../routing/cacheRouting.js';
 import { TopologyRetry } from '../topologyRetry.js';
 
 export interface ReplicaAccess extends Pick<NodeContext, 'clock' | 'timers' | 'view' | 'progress'> {
   readonly forwarder: Forwarder;
   /** Executes a request on this node's store. Calls back once, asynchronously. */
   readonly callLocal: (request: Uint8Array, callback: ResponseCallback) => void;
-}
-
-export function canReach(
-  { view, forwarder }: { view: ClusterView; forwarder: Pick<Forwarder, 'canReach'> },
-  member: Member,
-): boolean {
-  return member.id === view.self || (view.isAlive(member.id) && forwarder.canReach(member));
 }
 
 export interface QuorumReadRequest {

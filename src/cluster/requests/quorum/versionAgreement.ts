@@ -23,7 +23,7 @@ export class VersionAgreement {
   /** Records a response for key number `index`. Returns whether all of them agree so far. */
   record(index: number, { bytes, at, status, flags }: ResponseReader): boolean {
     const hasVersion = (flags & RESPONSE_VERSION) !== 0;
-    const state = stateOf(status, hasVersion);
+    const state = verdictOn(status, hasVersion);
     const low = hasVersion ? u32At(bytes, at + RESPONSE_HEADER_BYTES) : 0;
     const high = hasVersion ? u32At(bytes, at + RESPONSE_HEADER_BYTES + 4) : 0;
     const words = this.#words;
@@ -39,7 +39,7 @@ export class VersionAgreement {
   }
 }
 
-function stateOf(status: number, hasVersion: boolean): number {
+function verdictOn(status: number, hasVersion: boolean): number {
   if (status === STATUS.NOT_FOUND) return hasVersion ? TOMBSTONE : ABSENT;
   return status === STATUS.OK && hasVersion ? ITEM : DIFFERENT;
 }

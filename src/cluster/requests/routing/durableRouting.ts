@@ -20,7 +20,7 @@ import {
   type RoutedRequest,
   routeAroundDisk,
   routeSkewedWrite,
-} from './routing.js';
+} from './cacheRouting.js';
 
 type Deps = Pick<NodeContext, 'view' | 'progress'>;
 

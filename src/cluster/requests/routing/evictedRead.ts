@@ -10,7 +10,8 @@
 import type { Session } from '../../../pipeline/sessions/session.js';
 import { RequestReader } from '../../../protocol/requestReader.js';
 import { OP_GET } from '../../../protocol/wire.js';
-import { canReach, type ReplicaAccess } from '../quorum/quorumRead.js';
+import { canReach } from '../peerHealth.js';
+import type { ReplicaAccess } from '../quorum/quorumRead.js';
 
 export interface ReadDeps extends ReplicaAccess {
   /** See `Lane.mayHaveEvicted`. */

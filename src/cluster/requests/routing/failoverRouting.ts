@@ -1,17 +1,15 @@
 /**
  * Decides what becomes of a client's request if the node that it is routed to has a fault which
- * gossip has not reported yet. The states are those of `peerHealth.ts`.
+ * gossip has not reported yet. The verdicts are those of `peerHealth.ts`.
  *
  *                          doubtful              down
  *   read of the cache      a copy; it waits if it reads a recent write (`recentWrites.ts`)
  *   blind write            waits                 another owner, under multi-master
  *   any other request      waits                 waits
  *
- * A write that has had no response is never sent again. It may have run, and other clients may have
- * replaced it since, perhaps with writes that only the failed node has.
- *
- * Nor can it run long afterwards: the core runs a peer's call only under the lease, and a node that
- * has stood still drops the writes of the connections that were closed meanwhile.
+ * A write that has had no response is never sent again (`forwarding/lostResponse.ts`). Nor can it
+ * run long afterwards: the core runs a peer's call only under the lease, and a node that has stood
+ * still drops the writes of the connections that were closed meanwhile.
  */
 
 import { routingSlotOf } from '../../../base/slot.js';
@@ -19,11 +17,11 @@ import type { Pipeline } from '../../../pipeline/pipeline.js';
 import type { Session } from '../../../pipeline/sessions/session.js';
 import type { Member } from '../../../topology/topology.js';
 import type { RecentWrites } from '../delivery/recentWrites.js';
-import { intermediaryFor } from '../forwarding/peerRequests.js';
 import type { KeyRequest } from '../keyRequest.js';
-import { canReach, type ReplicaAccess } from '../quorum/quorumRead.js';
+import type { PeerHealth } from '../peerHealth.js';
+import { canReach, intermediaryFor } from '../peerHealth.js';
+import type { ReplicaAccess } from '../quorum/quorumRead.js';
 import type { LocalReads } from './localReads.js';
-import type { PeerHealth } from './peerHealth.js';
 
 export interface FailoverDeps
   extends Pick<ReplicaAccess, 'view' | 'progress' | 'forwarder' | 'clock'> {
@@ -58,19 +56,24 @@ export class FailoverRouting {
     const { view, health, calls } = this.#deps;
     const [first, ...others] = routed;
     if (first === undefined || !view.isAlive(first.id)) return this.#reachable(request, routed);
-    const state = health.stateOf(first);
+    const verdict = health.verdictOn(first);
     const { session, level, isRead, key } = request;
     // That owner may not know yet that the master is dead. It serves a read of its copy all the
     // same, so a write that it refuses must not go on to the next.
-    if (state === 'up' && request.routesToMaster && view.hasLostMaster(key) && !view.isDurable(key))
+    if (
+      verdict === 'up' &&
+      request.routesToMaster &&
+      view.hasLostMaster(key) &&
+      !view.isDurable(key)
+    )
       return { members: [first], areCopies: isRead };
     // A quorum or a token gives the request the earlier writes on any owner.
     const isFree = others.length > 0 && (level !== 'one' || session.tokenState !== undefined);
-    if (state === 'up' && isRead && others.length > 0 && !isFree)
+    if (verdict === 'up' && isRead && others.length > 0 && !isFree)
       return this.#reachable(request, this.#readsRecentWrite(first, request) ? [first] : routed);
-    if (this.maySendTo(first)) return this.#reachable(request, routed);
+    if (health.maySendTo(first)) return this.#reachable(request, routed);
     if (isFree && !request.routesToMaster) {
-      const members = others.filter((other) => health.stateOf(other) === 'up');
+      const members = others.filter((other) => health.verdictOn(other) === 'up');
       if (members.length > 0) return { members };
     }
     if (isRead || calls.isRepeatable(request.bytes)) {
@@ -78,22 +81,12 @@ export class FailoverRouting {
       // A peer serves its copy only to a read that needs no other owner.
       if (copy !== undefined && (copy.id === view.self || (isRead && level === 'one')))
         return { members: [copy], areCopies: true };
-    } else if (state === 'down') {
+    } else if (verdict === 'down') {
       const standIn = this.#firstNotDown(others);
       if (standIn !== undefined) return { members: [standIn] };
     }
-    const hasSuccessor = view.route(key).some((it) => health.stateOf(it) !== 'down');
+    const hasSuccessor = view.route(key).some((it) => health.verdictOn(it) !== 'down');
     return hasSuccessor ? 'wait' : { members: [] };
-  }
-
-  /** Like `maySendTo`, but also true for a live member whose link is only silent. */
-  mayRespond(member: Member): boolean {
-    return this.maySendTo(member) || canReach(this.#deps, member);
-  }
-
-  maySendTo(target: Member): boolean {
-    const state = this.#deps.health.stateOf(target);
-    return state === 'up' || state === 'indirect';
   }
 
   /** The reachable targets or, without any, the first that can be reached through another node. */
@@ -107,8 +100,8 @@ export class FailoverRouting {
   /** Reads and writes choose alike, so that a read finds what was written during the fault. */
   #firstNotDown(owners: readonly Member[]): Member | undefined {
     const { health } = this.#deps;
-    const owner = owners.find((it) => !['down', 'indirect'].includes(health.stateOf(it)));
-    return owner && health.stateOf(owner) === 'up' ? owner : undefined;
+    const owner = owners.find((it) => !['down', 'indirect'].includes(health.verdictOn(it)));
+    return owner && health.verdictOn(owner) === 'up' ? owner : undefined;
   }
 
   #readsRecentWrite(target: Member, { bytes }: Forwardable): boolean {
@@ -139,7 +132,7 @@ export class FailoverRouting {
     const isMissed =
       master !== undefined &&
       master.id !== executor.id &&
-      (view.hasLostMaster(key) || health.stateOf(master) === 'down');
+      (view.hasLostMaster(key) || health.verdictOn(master) === 'down');
     if (isMissed) health.onMissedWrite(master, executor.id);
     if (executor.id === view.self) return;
     // Until the master is declared dead, reads go to the same owner, and need not wait for this.

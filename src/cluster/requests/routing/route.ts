@@ -1,18 +1,18 @@
 /**
- * Decides where a request for a key runs, by the rules of `routing.ts` or `durableRouting.ts`.
+ * Decides where a request runs, by the rules of `cacheRouting.ts` or `durableRouting.ts`.
  *
  * The fast paths have no rules of their own. They read `routeTable.ts`, which caches these
  * decisions. `route.test.ts` checks in generated states of a cluster that no entry is outdated.
  */
 import type { ConsistencyLevel } from '../../../protocol/consistencyLevel.js';
-import { routeDurable } from './durableRouting.js';
 import {
   type MultiMasterDeps,
   type MultiMasterRequest,
   type Route,
   routeMultiMaster,
   routePrimary,
-} from './routing.js';
+} from './cacheRouting.js';
+import { routeDurable } from './durableRouting.js';
 
 export type RouteDeps = MultiMasterDeps;
 

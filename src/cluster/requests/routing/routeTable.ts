@@ -29,8 +29,8 @@ import {
 import type { Member } from '../../../topology/topology.js';
 import type { ClusterView, Unsubscribe } from '../../../topology/view.js';
 import type { ReplicaAccess } from '../quorum/quorumRead.js';
+import type { Route, RoutedRequest } from './cacheRouting.js';
 import { type RouteDeps, route } from './route.js';
-import type { Route, RoutedRequest } from './routing.js';
 
 /** The peer to relay a request to, this node's executor, or `dispatcher.ts`. */
 export type Path = Member | 'local' | 'dispatcher';

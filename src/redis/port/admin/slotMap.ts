@@ -84,7 +84,7 @@ function mastersOf(view: ClusterView): Map<string, Master> {
 }
 
 /**
- * Prefers the owners as `routing.ts` does. If none is alive and has a cluster port, any other
+ * Prefers the owners as `route.ts` does. If none is alive and has a cluster port, any other
  * node stands in for them and forwards. Undefined until this node is a member.
  */
 export function buildSlotMap(view: ClusterView): SlotMap | undefined {

@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest';
 import { seededRandom } from '../../../../src/base/random.js';
+import { routePrimary } from '../../../../src/cluster/requests/routing/cacheRouting.js';
 import { isLocalFrame } from '../../../../src/cluster/requests/routing/fastPath.js';
 import { RouteTable } from '../../../../src/cluster/requests/routing/routeTable.js';
-import { routePrimary } from '../../../../src/cluster/requests/routing/routing.js';
 import { ReplicationProgress } from '../../../../src/cluster/shared/replicationProgress.js';
 import { LocalClient } from '../../../../src/pipeline/sessions/localClient.js';
 import { FLAG_PEEK, fieldsIn } from '../../../../src/protocol/wire.js';

@@ -1,6 +1,10 @@
 /**
- * The state of each peer for one thread. Its links show a fault within milliseconds, whereas gossip
+ * Decides whether a thread can reach a peer. Among the files that serve requests, only this one
+ * combines what gossip and the links say. A link shows a fault within milliseconds, whereas gossip
  * takes seconds to declare a member dead.
+ *
+ * `canReach` needs no history, and is enough where any of several owners can be asked. A request
+ * for one particular node depends on that node's verdict:
  *
  *   up ── silent ──────▶ doubtful ── a response ──────────────────────────▶ up
  *    └─── link failed ─▶ doubtful ─┬ another member reaches it ─▶ indirect ─▶ up
@@ -10,28 +14,39 @@
  * A peer is `down` only once the measured spread of the members' clocks has passed, so that a write
  * at another owner wins over its last ones.
  */
-import { requestFrame } from '../../../protocol/request.js';
-import type { Watermark } from '../../../protocol/sessionToken.js';
-import { STATUS } from '../../../protocol/status.js';
-import { FLAG_NO_VALUE, FLAG_PEEK, OP_GET } from '../../../protocol/wire.js';
-import type { Member } from '../../../topology/topology.js';
-import type { ReadYourWrites } from '../delivery/readYourWrites.js';
-import { indirectRequest, intermediaryFor } from '../forwarding/peerRequests.js';
-import type { ReplicaAccess } from '../quorum/quorumRead.js';
+import { requestFrame } from '../../protocol/request.js';
+import type { Watermark } from '../../protocol/sessionToken.js';
+import { STATUS } from '../../protocol/status.js';
+import { FLAG_NO_VALUE, FLAG_PEEK, OP_GET } from '../../protocol/wire.js';
+import type { Member } from '../../topology/topology.js';
+import type { NodeContext } from '../replication/nodeContext.js';
+import type { Forwarder } from '../transport/forwarder.js';
+import { indirectRequest } from './forwarding/peerRequests.js';
 
 /**
  * - `indirect`: its requests go through another member.
  * - `doubtful`: it gets no requests, and no other owner takes its writes.
  * - `down`: other owners take its blind writes.
  */
-export type PeerState = 'up' | 'indirect' | 'doubtful' | 'down';
+export type PeerVerdict = 'up' | 'indirect' | 'doubtful' | 'down';
 
-export interface PeerHealthDeps extends Omit<ReplicaAccess, 'callLocal'> {
-  readonly readYourWrites: Pick<
-    ReadYourWrites,
-    'currentWatermark' | 'fetchWatermark' | 'findWitnesses'
-  >;
-  /** The state of a peer may have changed. It is never called while a frame is routed. */
+interface Links<Test extends keyof Forwarder> extends Pick<NodeContext, 'view'> {
+  readonly forwarder: Pick<Forwarder, Test>;
+}
+
+export interface PeerHealthDeps extends Pick<NodeContext, 'view' | 'progress' | 'clock'> {
+  readonly forwarder: Forwarder;
+  readonly readYourWrites: {
+    readonly currentWatermark: Watermark;
+    fetchWatermark(of: Member, deadlineMs: number, done: (it: Watermark | undefined) => void): void;
+    findWitnesses(
+      watermarks: readonly Watermark[],
+      owners: readonly Member[],
+      deadlineMs: number,
+      done: (ids: readonly string[] | undefined) => void,
+    ): void;
+  };
+  /** The verdict on a peer may have changed. It is never called while a frame is routed. */
   readonly onChange: () => void;
 }
 
@@ -40,7 +55,7 @@ interface Outage {
   /** From then on, every clock has passed the versions that the peer issued before the failure. */
   readonly clocksPassedMs: number;
   /** The result of the last probe through another member, and its start. */
-  verdict: Exclude<PeerState, 'up'>;
+  verdict: Exclude<PeerVerdict, 'up'>;
   probedMs: number;
   isProbing: boolean;
 }
@@ -61,9 +76,32 @@ const VERDICT_MS = 1_000;
 /** After a long outage, the missed writes may need a repair, which must not stop all requests. */
 const MAX_DELIVERY_MS = 2_000;
 
+/** Whether a member is this node, or is alive and has a link that has not failed. */
+export function canReach({ view, forwarder }: Links<'canReach'>, member: Member): boolean {
+  return member.id === view.self || (view.isAlive(member.id) && forwarder.canReach(member));
+}
+
+/** Like `canReach` for a peer, but also false while its link is silent. */
+export function isResponsive({ view, forwarder }: Links<'isResponsive'>, peer: Member): boolean {
+  return view.isAlive(peer.id) && forwarder.isResponsive(peer);
+}
+
+/** A member that may still reach `target`, if that is alive. */
+export function intermediaryFor(
+  deps: Links<'canReach' | 'isResponsive'>,
+  target: Member,
+): Member | undefined {
+  const { view } = deps;
+  if (!view.isAlive(target.id)) return undefined;
+  const usable = view.peers.filter((it) => !view.isStopping(it.id) && canReach(deps, it));
+  return usable.find((member) => isResponsive(deps, member)) ?? usable[0];
+}
+
 export class PeerHealth {
   readonly #deps: PeerHealthDeps;
   readonly #outages = new Map<string, Outage>();
+  /** The members that were dead or unreachable at the last change of liveness. */
+  #down: readonly string[] = [];
   readonly #missed = new Map<string, MissedWrites>();
   /** The node's counts of missed writes that `#missed` reflects: in all, and by peer. */
   #missedWrites = 0;
@@ -78,14 +116,14 @@ export class PeerHealth {
     };
   }
 
-  /** Whether a live peer is `up`. Unlike `stateOf`, it starts no check. */
+  /** Whether a live peer is `up`. Unlike `verdictOn`, it starts no check. */
   isUp(member: Member): boolean {
     this.#followMissedWrites();
     const hasAllWrites = this.#missed.size === 0 || !this.#missed.has(member.id);
     return hasAllWrites && this.#deps.forwarder.isResponsive(member);
   }
 
-  stateOf(member: Member): PeerState {
+  verdictOn(member: Member): PeerVerdict {
     const { view, forwarder } = this.#deps;
     if (member.id === view.self) return 'up';
     if (!view.isAlive(member.id)) return 'down';
@@ -95,6 +133,17 @@ export class PeerHealth {
     }
     const verdict = this.#probe(member);
     return verdict === 'indirect' && this.#lacksWrites(member) ? 'doubtful' : verdict;
+  }
+
+  /** Whether a member gets requests, directly or through another member. */
+  maySendTo(member: Member): boolean {
+    const verdict = this.verdictOn(member);
+    return verdict === 'up' || verdict === 'indirect';
+  }
+
+  /** Like `maySendTo`, but also true for a live member whose link is only silent. */
+  mayRespond(member: Member): boolean {
+    return this.maySendTo(member) || canReach(this.#deps, member);
   }
 
   #outageOf({ id }: Member): Outage {
@@ -124,7 +173,7 @@ export class PeerHealth {
       else {
         const request = indirectRequest(member.id, PROBE);
         forwarder.request(intermediary, request, nowMs + VERDICT_MS, (response) => {
-          const verdict = verdictOf(response?.status);
+          const verdict = verdictOfProbe(response?.status);
           outage.isProbing = false;
           if (verdict === outage.verdict) return;
           outage.verdict = verdict;
@@ -207,6 +256,23 @@ export class PeerHealth {
     else readYourWrites.fetchWatermark(executor, deadlineMs, confirm);
   }
 
+  /**
+   * Resets the link to a member that is declared dead or unreachable, so that its requests fail now
+   * and cannot run there later. A member that is shutting down keeps its link, because it still
+   * responds. The link to a member that has returned is reopened without waiting for the backoff.
+   */
+  onLiveness(): void {
+    const { view, forwarder } = this.#deps;
+    const before = this.#down;
+    this.#down = [...view.down, ...view.masterState.unreachable];
+    for (const id of this.#down)
+      if (!before.includes(id) && !view.isStopping(id)) forwarder.reconnect(id);
+    for (const id of before) {
+      const member = this.#down.includes(id) ? undefined : view.memberOf(id);
+      if (member && id !== view.self && !forwarder.canReach(member)) forwarder.reconnect(id);
+    }
+  }
+
   /** A demoted member fetches what it has missed before it is restored. */
   onTopology(): void {
     const { view, progress } = this.#deps;
@@ -218,11 +284,12 @@ export class PeerHealth {
     }
     for (const byPeer of [this.#missed, this.#missedCounts, this.#outages])
       for (const id of byPeer.keys()) if (!view.memberOf(id)) byPeer.delete(id);
+    this.#deps.forwarder.setPeers(view.peers);
   }
 }
 
 /** See `handleIndirect` for the statuses with which an intermediary refuses. */
-function verdictOf(status: number | undefined): Outage['verdict'] {
+function verdictOfProbe(status: number | undefined): Outage['verdict'] {
   if (status === STATUS.NO_MASTER) return 'down';
   return status === undefined || status === STATUS.NOT_MASTER ? 'doubtful' : 'indirect';
 }

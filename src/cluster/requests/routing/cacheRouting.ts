@@ -1,5 +1,5 @@
 /**
- * Decides where a request for a key is executed.
+ * The rules by which `route.ts` routes the requests for keys that are not durable.
  *
  * Multi-master: read-modify-writes, calls and the requests with `routesToMaster` run on one owner,
  * the master (`topology/masters.ts`), and any owner may execute the others. No other owner stands
