@@ -44,6 +44,8 @@ const HINT_MAGIC = 0x484c524f;
 const BLOCK_BYTES = 64 * 1024;
 /** The file is rewritten when it exceeds twice the live entries plus this slack. */
 const SLACK_BYTES = 4 * 1024 * 1024;
+/** More entries than this wait neither for a flush nor for the disk: the file is rewritten. */
+const MAX_PENDING_BYTES = 4 * 1024 * 1024;
 /** A step of a rewrite copies this much, and a multiple of the new entries so that it ends. */
 const COPY_BYTES = 64 * 1024;
 const COPY_FACTOR = 3;
@@ -140,7 +142,8 @@ export class HintFile implements HintJournal {
   /** The file that will replace `#journal`, and the hints that it still lacks. */
   #copy: { readonly journal: Journal; readonly hints: Iterator<AddressedHint> } | undefined;
   #pending: Uint8Array[] = [];
-  /** Stays set while a rewrite waits for the disk, which bounds the memory of queued writes. */
+  #pendingBytes = 0;
+  /** While this is set, no entries are kept, because the rewrite will have their result. */
   #needsRewrite = false;
 
   constructor(deps: HintFileDeps) {
@@ -154,18 +157,33 @@ export class HintFile implements HintJournal {
   }
 
   add(id: string, hint: Hint, sinceMs: number): void {
-    if (this.#journal !== undefined) this.#pending.push(this.#encode(ENTRY_ADD, id, hint, sinceMs));
+    this.#queue(ENTRY_ADD, id, hint, sinceMs);
   }
 
   remove(id: string, { key, version }: Hint): void {
-    if (this.#journal === undefined) return;
-    const nowMs = this.#deps.clock.monotonicMs();
-    this.#pending.push(this.#encode(ENTRY_REMOVE, id, { key, version, record: EMPTY }, nowMs));
+    this.#queue(ENTRY_REMOVE, id, { key, version, record: EMPTY }, this.#deps.clock.monotonicMs());
+  }
+
+  #queue(kind: number, id: string, hint: Hint, sinceMs: number): void {
+    if (this.#journal === undefined || this.#needsRewrite) return;
+    if (this.#pendingBytes > MAX_PENDING_BYTES) {
+      this.#needsRewrite = true;
+      this.#takePending();
+      return;
+    }
+    const entry = this.#encode(kind, id, hint, sinceMs);
+    this.#pending.push(entry);
+    this.#pendingBytes += entry.length;
+  }
+
+  #takePending(): Uint8Array[] {
+    this.#pendingBytes = 0;
+    return this.#pending.splice(0);
   }
 
   /** Creates or atomically replaces the file with exactly these hints, all at once. */
   rewrite(hints: Iterable<AddressedHint>): void {
-    this.#pending = [];
+    this.#takePending();
     this.#attempt(() => {
       this.#beginCopy(hints);
       this.#finishCopy();
@@ -175,23 +193,23 @@ export class HintFile implements HintJournal {
   /**
    * Appends pending entries, and takes a step of compaction if that is due. `liveBytes` is the
    * encoded size of all `hints`, whose iterator must follow later changes, like that of a map.
+   * It leaves a disk alone that has earlier writes to do, unless this `isLast` flush.
    */
-  flush(liveBytes: number, hints: () => Iterable<AddressedHint>): void {
+  flush(liveBytes: number, hints: () => Iterable<AddressedHint>, isLast = false): void {
     const journal = this.#journal;
     const isCompacting = this.#needsRewrite || this.#copy !== undefined;
     if (journal === undefined || (this.#pending.length === 0 && !isCompacting)) return;
-    const pending = this.#pending.splice(0);
-    const pendingBytes = pending.reduce((sum, entry) => sum + entry.length, 0);
+    if (!isLast && this.#deps.device.isBehind?.() === true) return;
+    const pendingBytes = this.#pendingBytes;
+    const pending = this.#takePending();
     const fileBytes = (this.#copy?.journal ?? journal).bytes + pendingBytes;
-    const isBehind = this.#deps.device.isBehind?.() === true;
     this.#needsRewrite ||= fileBytes > 2 * liveBytes + SLACK_BYTES;
     this.#attempt(() => {
       if (this.#needsRewrite) this.#discardCopy();
-      if (this.#needsRewrite && isBehind) return;
       journal.write(pending);
       this.#copy?.journal.write(pending);
       if (this.#needsRewrite) this.#beginCopy(hints());
-      if (!isBehind) this.#continueCopy(COPY_BYTES + COPY_FACTOR * pendingBytes);
+      this.#continueCopy(COPY_BYTES + COPY_FACTOR * pendingBytes);
     });
   }
 

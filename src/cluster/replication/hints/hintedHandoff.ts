@@ -97,12 +97,12 @@ export class HintStore {
     return this.#file !== undefined;
   }
 
-  flush(): void {
-    this.#file?.flush(this.hints.entryBytes, () => this.hints.all());
+  flush(isLast = false): void {
+    this.#file?.flush(this.hints.entryBytes, () => this.hints.all(), isLast);
   }
 
   close(): void {
-    this.flush();
+    this.flush(true);
     this.#file?.close();
   }
 }

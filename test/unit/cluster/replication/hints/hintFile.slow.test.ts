@@ -62,8 +62,8 @@ class Run {
     this.hints.add(id, { key, version: BigInt(version), record }, this.clock.monotonicMs());
   }
 
-  flush(): void {
-    this.file.flush(this.hints.entryBytes, () => this.hints.all());
+  flush(isLast = false): void {
+    this.file.flush(this.hints.entryBytes, () => this.hints.all(), isLast);
   }
 
   /** The stored hints as "node key version". */
@@ -183,6 +183,14 @@ describe.each(KINDS)('hint file (%s)', (_, device) => {
     isBehind = false;
     run.flush();
     expect(new Run(1_000_001, device).kept).toEqual(['b x 12000']);
+  });
+
+  test.each([10, 12_000])('has all of %i hints after a stop with a disk that is behind', (count) => {
+    const run = new Run(1_000_000, { ...device, isBehind: () => true });
+    for (let n = 1; n <= count; n++) run.keep('b', 'x', n, 500);
+    run.flush(true);
+    run.file.close();
+    expect(new Run(1_000_001, device).kept).toEqual([`b x ${count}`]);
   });
 
   test('is abandoned after an I/O error, and hints stay in memory', () => {
