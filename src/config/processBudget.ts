@@ -27,6 +27,11 @@ const DATA_LOG_BYTES = 32 * MIB;
 const CURVE_BYTES = 8 * MIB;
 /** Below this limit, they may not fit beside a data log. */
 const CURVE_MIN_LIMIT_BYTES = 300 * MIB;
+/**
+ * Under a flood, the main thread's young generation grows by 32 MiB, and each thread has dead
+ * buffers that await a collection. The queues leave room for that, down to their least size.
+ */
+const FLOOD_BYTES = 64 * MIB;
 /** Room for what a busy node's heaps and allocator keep by default: about 300 MiB in the soak. */
 const GARBAGE_BYTES = 384 * MIB;
 /** Leaves a quarter of an arena for items. */
@@ -93,7 +98,7 @@ export function planMemory(machine: Machine, settings: BudgetSettings = {}) {
   const threads =
     settings.threads ?? clamp(Math.floor(Math.min(machine.cores - 1, fitting)), 1, 63);
   const fixedBytes = baseBytes + threads * threadBytes;
-  const queueBytes = Math.max(minQueueBytes, limitBytes - fixedBytes);
+  const queueBytes = Math.max(minQueueBytes, limitBytes - fixedBytes - FLOOD_BYTES);
   const share = (name: keyof typeof SHARES): number => Math.floor(queueBytes * SHARES[name]);
   const perThread = share('connections') / Math.max(1, threads);
   const twoValues = Math.max(2 * maxValueBytes, maxFrameBytes(maxValueBytes));

@@ -63,7 +63,7 @@ test.each<[number, string, boolean]>([
 
 test.each([
   [256, 1, 2, 1],
-  [1024, 4, 7, 4],
+  [1024, 4, 6, 4],
   [16_384, 4, 64, 4],
 ])('%i MiB and %i threads give tables of %i MiB and rings of %i', (limit, threads, table, ring) => {
   const config = configIn(limit, { threads, memory: '64mb', dataDir: '/data' });

@@ -185,13 +185,16 @@ describe.each(KINDS)('hint file (%s)', (_, device) => {
     expect(new Run(1_000_001, device).kept).toEqual(['b x 12000']);
   });
 
-  test.each([10, 12_000])('has all of %i hints after a stop with a disk that is behind', (count) => {
-    const run = new Run(1_000_000, { ...device, isBehind: () => true });
-    for (let n = 1; n <= count; n++) run.keep('b', 'x', n, 500);
-    run.flush(true);
-    run.file.close();
-    expect(new Run(1_000_001, device).kept).toEqual([`b x ${count}`]);
-  });
+  test.each([10, 12_000])(
+    'has all of %i hints after a stop with a disk that is behind',
+    (count) => {
+      const run = new Run(1_000_000, { ...device, isBehind: () => true });
+      for (let n = 1; n <= count; n++) run.keep('b', 'x', n, 500);
+      run.flush(true);
+      run.file.close();
+      expect(new Run(1_000_001, device).kept).toEqual([`b x ${count}`]);
+    },
+  );
 
   test('is abandoned after an I/O error, and hints stay in memory', () => {
     let closed = 0;
