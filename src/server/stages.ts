@@ -110,7 +110,7 @@ function addReplicatorWakers(pipeline: Pipeline, deps: StagesDeps, progress: Rep
 
 function createDirectStream(deps: StagesDeps, cluster: NonNullable<StagesDeps['cluster']>) {
   const { store, lane } = deps;
-  const feeds = store.openFeeds(lane.index, 'peers');
+  const feeds = store.hasFeeds ? store.openFeeds(lane.index, 'peers') : [];
   return new DirectStream({
     ...deps,
     ...cluster,
