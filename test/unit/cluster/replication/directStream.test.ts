@@ -132,7 +132,7 @@ test('a write that a client waits for is acknowledged without the fan-out', () =
   expect(thread.direct.map(isUnhurried)).toEqual([false, true]);
 });
 
-test('the peer gets every write, and counts only then, whichever frames are lost or refused', () => {
+test('the peer gets every write, and counts only then, whichever frames are lost', () => {
   const random = seededRandom(seed);
   const thread = new Thread();
   thread.write('first');
