@@ -2,7 +2,9 @@
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { WebSocket } from 'ws';
+import { OBJECT_BYTES } from '../../src/base/workBudget.js';
 import { connect } from '../../src/client/index.js';
+import { planMemory } from '../../src/config/processBudget.js';
 import { SOCKET_PATH, SUBPROTOCOL } from '../../src/protocol/wire.js';
 import { RespClient } from '../support/respClient.js';
 import { VARIANT } from '../support/tier.js';
@@ -99,18 +101,23 @@ test.runIf(hasMountNamespaces)('while clients fill their tables', async () => {
 test('connections that watch too many keys together are closed', async () => {
   const flags = ['--memory-limit', `${LIMIT_MIB}mb`, '--resp-port', '0'];
   const { respPort } = await startTemporaryServer({ flags });
-  const keys = Array.from({ length: 50_000 }, (_, n) => `key:${n}`);
-  const watch = async (count: number): Promise<RespClient> => {
+  const { budget } = planMemory({ cores: 2, memoryBytes: LIMIT_MIB * MIB }, { threads: 1 });
+  const fitting = budget.connectionBytes / (OBJECT_BYTES + 'key:10000'.length);
+  /** Watches as many keys as fill `share` of the memory for connections. */
+  const watch = async (share: number): Promise<RespClient> => {
     const client = await RespClient.connect(respPort);
-    for (let at = 0; at < count; at += 5000)
-      expect(await client.call('WATCH', ...keys.slice(at, at + 5000))).toBe('OK');
+    for (let at = 0; at < share * fitting; at += 1000) {
+      const keys = Array.from({ length: 1000 }, (_, n) => `key:${at + n}`);
+      expect(await client.call('WATCH', ...keys)).toBe('OK');
+    }
     return client;
   };
-  const [largest, smallest] = [await watch(50_000), await watch(5000)];
-  for (let n = 0; n < 3; n++) await watch(45_000);
+  const [largest, smallest] = [await watch(0.6), await watch(0.1)];
+  expect(await largest.call('PING')).toBe('PONG');
+  await watch(0.5);
   await expect(largest.call('PING')).rejects.toThrow();
 
   // The last of many keys still guards the transaction.
-  await smallest.pipeline([['SET', 'key:4999', 'changed'], ['MULTI'], ['SET', 'k', 'v']]);
+  await smallest.pipeline([['SET', 'key:3999', 'changed'], ['MULTI'], ['SET', 'k', 'v']]);
   expect(await smallest.call('EXEC')).toBeNull();
 });
