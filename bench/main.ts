@@ -7,6 +7,7 @@ import { LISTENERS } from '../src/config/config.js';
 import { benchArenas } from './core/arenas.js';
 import { benchScale } from './core/scale/main.js';
 import { ORLOP, type PeerFlags, withPeerOptions } from './lib/binaries.js';
+import { type Defer, withCleanup } from './lib/cleanup.js';
 import {
   createPrinter,
   oneOf,
@@ -161,11 +162,12 @@ Examples:
     );
 }
 
-function settingsOf(flags: Flags): Settings {
+function settingsOf(flags: Flags, defer: Defer): Settings {
   return {
     ...flags,
     measuredMs: flags.seconds * 1000,
     print: createPrinter(flags.json),
+    defer,
   };
 }
 
@@ -173,18 +175,21 @@ async function runAll(names: readonly string[], settings: Settings): Promise<Row
   const benches = names.map((name) => ({ name, ...BENCHES[name] }));
   const { about, seconds } = startRun(settings.print);
   const all: Row[] = [];
-  const report = async (name: string, run: () => Row[] | Promise<Row[]>): Promise<void> => {
+  const report = async (
+    name: string,
+    run: (own: Settings) => Row[] | Promise<Row[]>,
+  ): Promise<void> => {
     settings.print(`\n${name}`);
-    const rows = await run();
+    const rows = await withCleanup(async (defer) => run({ ...settings, defer }));
     writeReport(name, rows, about);
     settings.print(`wrote ${rows.length} rows to bench/results/${name}.json after ${seconds()} s`);
     all.push(...rows);
   };
-  for (const { name, run } of benches) if (run) await report(name, () => run(settings));
+  for (const { name, run } of benches) if (run) await report(name, run);
   if (!benches.some(({ runOnNode }) => runOnNode)) return all;
   return withTargets([ORLOP], settings, async ([node]) => {
     for (const { name, runOnNode } of benches)
-      if (runOnNode) await report(name, () => runOnNode(node as Target, settings));
+      if (runOnNode) await report(name, (own) => runOnNode(node as Target, own));
     return all;
   });
 }
@@ -200,7 +205,7 @@ async function main(): Promise<void> {
   const command = withPeerOptions(commandLine()).parse();
   const flags = command.opts<Flags>();
   const names = command.args.flatMap((name) => (name === 'suite' ? SUITE : name));
-  const rows = await runAll(names, settingsOf(flags));
+  const rows = await withCleanup((defer) => runAll(names, settingsOf(flags, defer)));
   if (flags.json) process.stdout.write(rowsJson(rows));
 }
 

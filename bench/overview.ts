@@ -2,8 +2,7 @@
  * The default of `npm run bench`: the core, one node, a cluster and HTTP, in about a minute.
  * It shares its load generator and its report with `orlop bench`, and needs nothing but Node.
  */
-import { mkdtempSync, rmSync } from 'node:fs';
-import { availableParallelism, tmpdir } from 'node:os';
+import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
 import { Command } from 'commander';
 import { MIB } from '../src/base/sizes.js';
@@ -19,13 +18,16 @@ import { onShutdownSignal } from '../src/cli/shutdown.js';
 import { connect } from '../src/client/index.js';
 import { Arena } from '../src/store/arena.js';
 import { LANES_MAX } from '../src/store/geometry.js';
-import { startServers } from './cluster/localCluster.js';
 import { OPS_PER_TICK } from './core/job.js';
 import { Threads } from './core/scale/threads.js';
+import { ORLOP } from './lib/binaries.js';
+import { type Defer, withCleanup } from './lib/cleanup.js';
 import { positiveNumber, runBench } from './lib/commandLine.js';
+import { OrlopCluster } from './lib/deployment/orlop.js';
 import { DriverProcess } from './lib/driverProcess.js';
 import { resultsDirectory } from './lib/report.js';
 import { collectMetadata } from './lib/runMetadata.js';
+import type { ServerProcess } from './lib/serverProcess.js';
 import { Server } from './lib/servers.js';
 import { VALUE_BYTES } from './lib/workload.js';
 import { runHttp } from './server/http.js';
@@ -123,7 +125,7 @@ async function measureCore(): Promise<void> {
   }
 }
 
-async function measureClient(name: string, servers: readonly Server[]): Promise<void> {
+async function measureClient(name: string, servers: readonly ServerProcess[]): Promise<void> {
   const load = { ...LOAD, urls: servers.map(({ port }) => `ws://127.0.0.1:${port}`) };
   const client = connect(load.urls);
   await storeKeys(client, load, stop.signal).finally(() => client.close());
@@ -174,31 +176,18 @@ async function measureHttp({ port }: Server): Promise<void> {
   });
 }
 
-async function measureNode(): Promise<void> {
+async function measureNode(defer: Defer): Promise<void> {
   progress.step('starting a node', START_MS);
-  const server = await Server.start('orlop', { threads: THREADS, memoryMb: MEMORY_MB });
-  try {
-    await measureRawFrames(server);
-    await measureHttp(server);
-    await measureClient('1 node', [server]);
-  } finally {
-    await server.stop('SIGKILL');
-  }
+  const server = await Server.start('orlop', { threads: THREADS, memoryMb: MEMORY_MB }, defer);
+  await measureRawFrames(server);
+  await measureHttp(server);
+  await measureClient('1 node', [server]);
 }
 
-async function measureCluster(): Promise<void> {
+async function measureCluster(defer: Defer): Promise<void> {
   progress.step('starting three nodes', CLUSTER_START_MS);
-  const root = mkdtempSync(join(tmpdir(), 'orlop-bench-'));
-  let servers: Server[] = [];
-  try {
-    servers = await startServers(3, (n) => ({
-      data: { directory: join(root, `${n}`), fsync: 'everysec' },
-    }));
-    await measureClient('3 nodes', servers);
-  } finally {
-    await Promise.all(servers.map((server) => server.stop('SIGKILL')));
-    rmSync(root, { recursive: true, force: true });
-  }
+  const { servers } = await new OrlopCluster(ORLOP, { hasLog: true }, defer).start();
+  await measureClient('3 nodes', servers);
 }
 
 async function main(): Promise<void> {
@@ -206,8 +195,8 @@ async function main(): Promise<void> {
   onShutdownSignal(() => stop.abort());
   try {
     await measureCore();
-    await measureNode();
-    await measureCluster();
+    await withCleanup(measureNode);
+    await withCleanup(measureCluster);
   } catch (error) {
     if (!stop.signal.aborted) throw error;
   } finally {

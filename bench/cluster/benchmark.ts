@@ -1,7 +1,7 @@
 /** The interface of a cluster benchmark, and the conversion of its rounds to a row. */
-
 import { mergeHistograms, percentilesOf } from '../../src/cli/bench/latencies.js';
 import { type Binary, baselineAt, findPeers, ORLOP } from '../lib/binaries.js';
+import type { Defer } from '../lib/cleanup.js';
 import { median, type Row } from '../lib/report.js';
 import type { ClusterResult } from './localCluster.js';
 
@@ -67,8 +67,8 @@ export interface Flags {
 /** Prints a line of human-readable output. */
 export type Print = (text: string) => void;
 
-/** Starts and stops its own nodes, prints its table and ratios, and resolves with its rows. */
-export type Benchmark = (flags: Flags, print: Print) => Promise<readonly Row[]>;
+/** Starts its own nodes, prints its table and ratios, and resolves with its rows. */
+export type Benchmark = (flags: Flags, print: Print, defer: Defer) => Promise<readonly Row[]>;
 
 /** This build, and then the baseline and Redis if the flags ask for them. */
 export async function binariesOf(

@@ -1,16 +1,15 @@
 /** Closed-loop load from concurrent callers of a client library, in this process. */
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { encodeIntoCompressedBase64 } from 'hdr-histogram-js';
 import { LatencyCounts, mergeHistograms, percentileUs } from '../../src/cli/bench/latencies.js';
-import { type Client, type ClientOptions, connect } from '../../src/client/index.js';
+import type { ClientOptions } from '../../src/client/index.js';
+import { ORLOP } from '../lib/binaries.js';
+import type { Defer } from '../lib/cleanup.js';
+import { OrlopCluster } from '../lib/deployment/orlop.js';
 import { cpuSecondsOf } from '../lib/processCpu.js';
 import { median, metricCells, type Row, table } from '../lib/report.js';
-import type { Server } from '../lib/servers.js';
 import { type Flags, rowOf } from './benchmark.js';
-import { type ClusterResult, startServers } from './localCluster.js';
+import type { ClusterResult } from './localCluster.js';
 
 export const NODES = 3;
 export const CALLERS = 256;
@@ -136,43 +135,30 @@ export function tableOf(rows: readonly Row[], title = `${NODES} nodes`): string 
   return `${table(head, lines)}\nlatencies and server CPU per operation in µs`;
 }
 
-/** An Orlop cluster with data directories. */
-export interface DurableCluster {
-  readonly servers: readonly Server[];
-  readonly pids: readonly number[];
-  /** A temporary directory on the same disk. */
-  readonly directory: string;
-  /** Connects a client, which is closed with the cluster. */
-  connect(options?: ClientOptions): Client;
+/** Strong writes are synced whatever the fsync policy is. */
+export function startDurableCluster(defer: Defer): Promise<OrlopCluster> {
+  return new OrlopCluster(ORLOP, { hasLog: true }, defer).start();
 }
 
-/** Runs `work` on a new cluster. Strong writes are synced whatever the fsync policy is. */
-export async function withDurableCluster<T>(
-  work: (cluster: DurableCluster) => Promise<T>,
-): Promise<T> {
-  const directory = mkdtempSync(join(tmpdir(), 'orlop-bench-'));
-  const clients: Client[] = [];
-  let servers: Server[] = [];
-  try {
-    servers = await startServers(NODES, (n) => ({
-      data: { directory: join(directory, `orlop-${n}`), fsync: 'everysec' },
-    }));
-    const urls = servers.map(({ port }) => `ws://127.0.0.1:${port}`);
-    const open = (options?: ClientOptions): Client => {
-      const client = connect(urls, options);
-      clients.push(client);
-      return client;
-    };
-    return await work({ servers, pids: servers.map(({ pid }) => pid), directory, connect: open });
-  } finally {
-    await Promise.all(clients.map((client) => client.close()));
-    await Promise.all(servers.map((server) => server.stop()));
-    rmSync(directory, { recursive: true, force: true });
-  }
+/** The cache of `cluster`, through a client of its own. */
+export function cacheContender(
+  cluster: OrlopCluster,
+  name: string,
+  options?: ClientOptions,
+): Contender {
+  const client = cluster.connect(options);
+  return {
+    system: 'orlop',
+    name,
+    pids: cluster.pids,
+    write: (key) => client.set(key, VALUE),
+    read: (key) => client.get(key),
+    preload: (key) => client.set(key, VALUE, { level: 'all' }),
+  };
 }
 
 /** The strong keyspace of `cluster`. */
-export function strongContender(cluster: DurableCluster, name: string): Contender {
+export function strongContender(cluster: OrlopCluster, name: string): Contender {
   const { strong } = cluster.connect();
   return {
     system: 'orlop',

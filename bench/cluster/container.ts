@@ -4,22 +4,21 @@
  * it can be read. The figure is the kernel's high-water mark: it needs Linux, but no quiet machine.
  */
 import { once } from 'node:events';
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { connect } from 'node:net';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { WebSocket } from 'ws';
 import { ignore } from '../../src/base/ignore.js';
 import { MIB } from '../../src/base/sizes.js';
 import { requestFrame } from '../../src/protocol/request.js';
 import { OP_GET, OP_HELLO, OP_SET, SOCKET_PATH, SUBPROTOCOL } from '../../src/protocol/wire.js';
-import { encodeCommands } from '../commands/connection.js';
-import { type Defer, withCleanup } from '../commands/load.js';
-import { cpuRow, type Row, table } from '../lib/report.js';
-import { freePort, type Server } from '../lib/servers.js';
+import { ORLOP } from '../lib/binaries.js';
+import { type Defer, withCleanup } from '../lib/cleanup.js';
+import { OrlopCluster } from '../lib/deployment/orlop.js';
+import { type Row, table, UNMEASURED } from '../lib/report.js';
+import { encodeCommands } from '../lib/respCalls.js';
+import type { ServerProcess } from '../lib/serverProcess.js';
 import { isSelected, type Settings } from '../lib/settings.js';
-import { startServers } from './localCluster.js';
 
 const LIMIT_MIB = 512;
 const DURABLE_DATABASE = '2';
@@ -29,7 +28,7 @@ const LARGE_BYTES = 500_000;
 const BATCH_BYTES = 64_000;
 
 interface Node {
-  readonly server: Server;
+  readonly server: ServerProcess;
   readonly respPort: number;
 }
 
@@ -154,21 +153,12 @@ const PHASES: readonly { name: string; loads: readonly Load[]; freezes?: true }[
   { name: 'floods with a frozen peer', loads: [...SMALL, ...LARGE, ...DURABLE], freezes: true },
 ];
 
-async function startNodes({ listener, node }: Settings, defer: Defer): Promise<Node[]> {
-  const folder = mkdtempSync(join(tmpdir(), 'orlop-bench-'));
-  defer(() => rmSync(folder, { recursive: true, force: true }));
-  const respPorts = await Promise.all(times(3, freePort));
-  const servers = await startServers(3, (n) => ({
-    node,
-    memoryMb: LIMIT_MIB / 4,
-    data: { directory: join(folder, `${n}`), fsync: 'everysec' },
-    flags: [
-      ...['--memory-limit', `${LIMIT_MIB}mb`, '--listener', listener],
-      ...['--resp-port', `${respPorts[n]}`, '--quota', `${DURABLE_DATABASE}=32mb:noeviction`],
-    ],
-  }));
-  for (const server of servers) defer(() => server.stop('SIGKILL'));
-  return servers.map((server, n) => ({ server, respPort: respPorts[n] as number }));
+async function startNodes({ listener, node, defer }: Settings): Promise<Node[]> {
+  const quota = ['--quota', `${DURABLE_DATABASE}=32mb:noeviction`];
+  const flags = ['--memory-limit', `${LIMIT_MIB}mb`, '--listener', listener, ...quota];
+  const options = { node, memoryMb: LIMIT_MIB / 4, hasLog: true, resp: 'all', flags } as const;
+  const cluster = await new OrlopCluster(ORLOP, options, defer).start();
+  return cluster.servers.map((server, n) => ({ server, respPort: cluster.respPort(n) }));
 }
 
 /** Returns the high-water mark, and starts a new one. */
@@ -181,36 +171,34 @@ function takePeakBytes({ server: { pid } }: Node): number {
 export async function benchContainer(settings: Settings): Promise<Row[]> {
   const phaseMs = 3 * settings.measuredMs;
   const peaks = new Map<string, number[]>();
-  await withCleanup(async (deferStop) => {
-    const nodes = await startNodes(settings, deferStop);
-    const [first, , last] = nodes as [Node, Node, Node];
-    // These connections all go to the first node, fill the cluster, and stay until the end.
-    for (let n = 0; n < IDLE_CONNECTIONS; n++) {
-      const socket = await openWebSocket(first);
-      deferStop(() => socket.terminate());
-      await echoLargeValue(socket, `idle:${n}`);
-    }
-    peaks.set(`${IDLE_CONNECTIONS} idle connections`, nodes.map(takePeakBytes));
-    for (const { name, loads, freezes } of PHASES.filter((it) => isSelected(settings, it.name))) {
-      await withCleanup(async (defer) => {
-        for (const load of loads) await load(nodes, defer);
-        if (freezes) {
-          process.kill(last.server.pid, 'SIGSTOP');
-          await sleep(2 * phaseMs);
-          process.kill(last.server.pid, 'SIGCONT');
-        }
-        await sleep(phaseMs);
-      });
-      peaks.set(name, nodes.map(takePeakBytes));
-    }
-  });
+  const nodes = await startNodes(settings);
+  const [first, , last] = nodes as [Node, Node, Node];
+  // These connections all go to the first node, fill the cluster, and stay until the end.
+  for (let n = 0; n < IDLE_CONNECTIONS; n++) {
+    const socket = await openWebSocket(first);
+    settings.defer(() => socket.terminate());
+    await echoLargeValue(socket, `idle:${n}`);
+  }
+  peaks.set(`${IDLE_CONNECTIONS} idle connections`, nodes.map(takePeakBytes));
+  for (const { name, loads, freezes } of PHASES.filter((it) => isSelected(settings, it.name))) {
+    await withCleanup(async (defer) => {
+      for (const load of loads) await load(nodes, defer);
+      if (freezes) {
+        process.kill(last.server.pid, 'SIGSTOP');
+        await sleep(2 * phaseMs);
+        process.kill(last.server.pid, 'SIGCONT');
+      }
+      await sleep(phaseMs);
+    });
+    peaks.set(name, nodes.map(takePeakBytes));
+  }
   const lines = [...peaks].map(([name, bytes]) => [name, ...bytes.map((it) => toMib(it))]);
   settings.print(table([`peak MiB of ${LIMIT_MIB}`, 'node 1', 'node 2', 'node 3'], lines));
   if ([...peaks.values()].flat().some((bytes) => bytes >= LIMIT_MIB * MIB)) process.exitCode = 1;
   return [...peaks].map(([name, bytes]) => ({
-    ...cpuRow('orlop', `container ${name}`, 0),
-    opsPerSecond: 0,
-    cpuUsPerOp: null,
+    ...UNMEASURED,
+    system: 'orlop',
+    scenario: `container ${name}`,
     bytes: Math.max(...bytes),
   }));
 }

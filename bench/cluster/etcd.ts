@@ -1,16 +1,16 @@
 /** A three-node etcd on this machine, with its default settings, driven over gRPC. */
-import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
-import { once } from 'node:events';
+import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
-import { setTimeout as sleep } from 'node:timers/promises';
 import type { Etcd3 } from 'etcd3';
+import type { Defer } from '../lib/cleanup.js';
 import { peerProgram } from '../lib/currentPeers.js';
+import { Deployment, type DeploymentOptions } from '../lib/deployment/deployment.js';
+import { ServerProcess } from '../lib/serverProcess.js';
 import { freePort } from '../lib/servers.js';
 import type { Print } from './benchmark.js';
 import { type Contender, NODES, VALUE } from './callers.js';
 
 const START_TIMEOUT_MS = 30_000;
-const POLL_INTERVAL_MS = 100;
 
 export interface EtcdBinary {
   readonly path: string;
@@ -30,17 +30,9 @@ export async function findEtcd(print: Print, given?: string): Promise<EtcdBinary
 }
 
 async function isHealthy(url: string): Promise<boolean> {
-  const response = await fetch(`${url}/health`).catch(() => undefined);
-  await response?.arrayBuffer();
-  return response?.ok === true;
-}
-
-async function waitUntilHealthy(urls: readonly string[]): Promise<void> {
-  const deadlineMs = performance.now() + START_TIMEOUT_MS;
-  while (!(await Promise.all(urls.map(isHealthy))).every(Boolean)) {
-    if (performance.now() > deadlineMs) throw new Error('etcd did not start');
-    await sleep(POLL_INTERVAL_MS);
-  }
+  const response = await fetch(`${url}/health`);
+  await response.arrayBuffer();
+  return response.ok;
 }
 
 async function leaderOf(clients: readonly Etcd3[]): Promise<Etcd3> {
@@ -51,51 +43,46 @@ async function leaderOf(clients: readonly Etcd3[]): Promise<Etcd3> {
   throw new Error('etcd has no leader');
 }
 
-/** Runs `work` on a new cluster. All calls go to the leader, which is etcd's cheapest case. */
-export async function withEtcd<T>(
-  { path, name }: EtcdBinary,
-  directory: string,
-  work: (contender: Contender, leaderUrl: string) => Promise<T>,
-): Promise<T> {
-  const { Etcd3 } = await import('etcd3');
-  const ports = new Set<number>();
-  while (ports.size < 2 * NODES) ports.add(await freePort());
-  const urls = [...ports].map((port) => `http://127.0.0.1:${port}`);
-  const [clientUrls, peerUrls] = [urls.slice(0, NODES), urls.slice(NODES)];
-  const members = peerUrls.map((url, n) => `etcd-${n}=${url}`).join(',');
-  const children = clientUrls.map((url, n): ChildProcess => {
+const urlOf = (port: number | undefined): string => `http://127.0.0.1:${port}`;
+
+/** `ports` has the client port of each node, and then the peer port of each. */
+class EtcdCluster extends Deployment<DeploymentOptions & { path: string; ports: number[] }> {
+  protected spawn(n: number, directory: string): Promise<ServerProcess> {
+    const { path, ports } = this.options;
+    const [url, peerUrls] = [urlOf(ports[n]), ports.slice(NODES).map(urlOf)];
+    const members = peerUrls.map((peerUrl, m) => `etcd-${m}=${peerUrl}`).join(',');
     const flags = [
-      ...[`--name=etcd-${n}`, `--data-dir=${join(directory, `etcd-${n}`)}`],
+      ...[`--name=etcd-${n}`, `--data-dir=${join(directory, 'data')}`],
       ...[`--listen-client-urls=${url}`, `--advertise-client-urls=${url}`],
       ...[`--listen-peer-urls=${peerUrls[n]}`, `--initial-advertise-peer-urls=${peerUrls[n]}`],
       ...[`--initial-cluster=${members}`, '--logger=zap', '--log-level=error'],
     ];
-    return spawn(path, flags, { stdio: 'ignore' });
-  });
-  const exits = children.map((child) => once(child, 'exit'));
-  const kill = (): void => {
-    for (const child of children) child.kill('SIGKILL');
-  };
-  process.once('exit', kill);
-  const clients = clientUrls.map((hosts) => new Etcd3({ hosts }));
-  try {
-    await waitUntilHealthy(clientUrls);
-    const leader = await leaderOf(clients);
-    const { kv } = leader;
-    const value = Buffer.from(VALUE);
-    const contender: Contender = {
-      system: 'etcd',
-      name,
-      pids: children.flatMap(({ pid }) => pid ?? []),
-      write: (key) => kv.put({ key: Buffer.from(key), value }),
-      // A range request is linearizable unless it sets `serializable`.
-      read: async (key) => (await kv.range({ key: Buffer.from(key) })).kvs[0]?.value.toString(),
-    };
-    return await work(contender, clientUrls[clients.indexOf(leader)] as string);
-  } finally {
-    for (const client of clients) client.close();
-    process.off('exit', kill);
-    kill();
-    await Promise.all(exits);
+    const server = new ServerProcess([path, ...flags], ports[n] as number);
+    return server.waitUntil(() => isHealthy(url), START_TIMEOUT_MS);
   }
+}
+
+/** Starts a cluster. All calls go to the leader, which is etcd's cheapest case. */
+export async function startEtcd(
+  { path, name }: EtcdBinary,
+  defer: Defer,
+): Promise<Contender & { readonly leaderUrl: string }> {
+  const { Etcd3 } = await import('etcd3');
+  const ports = new Set<number>();
+  while (ports.size < 2 * NODES) ports.add(await freePort());
+  const { servers, pids } = await new EtcdCluster({ path, ports: [...ports] }, defer).start();
+  const clients = servers.map(({ port }) => new Etcd3({ hosts: urlOf(port) }));
+  for (const client of clients) defer(() => client.close());
+  const leader = await leaderOf(clients);
+  const { kv } = leader;
+  const value = Buffer.from(VALUE);
+  return {
+    system: 'etcd',
+    name,
+    pids,
+    leaderUrl: urlOf(servers[clients.indexOf(leader)]?.port),
+    write: (key) => kv.put({ key: Buffer.from(key), value }),
+    // A range request is linearizable unless it sets `serializable`.
+    read: async (key) => (await kv.range({ key: Buffer.from(key) })).kvs[0]?.value.toString(),
+  };
 }

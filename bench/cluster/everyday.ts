@@ -5,16 +5,16 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { openClient } from '../commands/libraries.js';
-import { withCleanup } from '../commands/load.js';
-import { type Deployment, SETUPS, start } from '../commands/setups.js';
+import { type RunningSetup, SETUPS, start } from '../commands/setups.js';
 import { type Binary, baselineAt, findPeers, ORLOP } from '../lib/binaries.js';
+import { withCleanup } from '../lib/cleanup.js';
+import { OrlopCluster } from '../lib/deployment/orlop.js';
 import { DriverProcess } from '../lib/driverProcess.js';
 import { threadUsageOf } from '../lib/processCpu.js';
 import { sentBytesOf } from '../lib/processDisk.js';
 import { median, medianRatio, type Row, table, usText } from '../lib/report.js';
-import type { Server } from '../lib/servers.js';
+import type { ServerProcess } from '../lib/serverProcess.js';
 import { isSelected, type Settings } from '../lib/settings.js';
-import { startServers } from './localCluster.js';
 import { compareCases, everydayPlan } from './plainClient.js';
 
 const THREADS = 'main thread ÷ I/O thread';
@@ -27,7 +27,7 @@ const SESSIONS = Array.from({ length: 200 }, (_, n) => `session:${n}`);
 const SETTLE_MS = 2000;
 
 /** The CPU µs per SET of a node's main thread, and of its busiest other thread. */
-async function measureThreads({ pid }: Server, driver: DriverProcess, measuredMs: number) {
+async function measureThreads({ pid }: ServerProcess, driver: DriverProcess, measuredMs: number) {
   const before = threadUsageOf(pid);
   const { operations } = await driver.run({ ...SETS, measuredMs });
   const micros = new Map<string, number>();
@@ -42,15 +42,20 @@ async function measureThreads({ pid }: Server, driver: DriverProcess, measuredMs
 function compareThreads(binaries: readonly Binary[], settings: Settings): Promise<string> {
   return withCleanup(async (defer) => {
     const sides = [];
-    for (const { name, path } of binaries) {
-      const servers = await startServers(3, () => ({ path, flags: ['--routing', 'nearest'] }));
-      defer(() => Promise.all(servers.map((server) => server.stop('SIGKILL'))));
-      const server = servers[0] as Server;
-      const { system, port, pid } = server;
-      const driver = await DriverProcess.open({ system, port, pid, connections: CONNECTIONS });
-      defer(() => driver.close());
+    for (const binary of binaries) {
+      const cluster = await new OrlopCluster(
+        binary,
+        { flags: ['--routing', 'nearest'] },
+        defer,
+      ).start();
+      const server = cluster.at(0);
+      const { port, pid } = server;
+      const driver = await DriverProcess.open(
+        { system: 'orlop', port, pid, connections: CONNECTIONS },
+        defer,
+      );
       await measureThreads(server, driver, WARM_UP_MS);
-      sides.push({ name, server, driver, main: [] as number[], io: [] as number[] });
+      sides.push({ name: binary.name, server, driver, main: [] as number[], io: [] as number[] });
     }
     for (let round = 0; round < settings.rounds; round++) {
       for (const side of sides) {
@@ -69,7 +74,7 @@ function compareThreads(binaries: readonly Binary[], settings: Settings): Promis
 }
 
 /** It includes what the processes write meanwhile for other reasons, and the replies. */
-function renewalBytes(deployment: Deployment): Promise<number> {
+function renewalBytes(deployment: RunningSetup): Promise<number> {
   return withCleanup(async (defer) => {
     const client = await openClient({ ...deployment, isCluster: false }, defer);
     const written = (): number => deployment.pids.reduce((sum, pid) => sum + sentBytesOf(pid), 0);

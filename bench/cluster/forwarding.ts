@@ -3,19 +3,19 @@
  * have three copies of each key, or to twemproxy in front of three Redis servers, which have one.
  * The CPU time of all those processes is compared.
  */
-import { spawn, spawnSync } from 'node:child_process';
-import { once } from 'node:events';
-import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { spawnSync } from 'node:child_process';
+import { existsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Binary, baselineAt, findPeers, ORLOP } from '../lib/binaries.js';
+import { type Defer, temporaryDirectory } from '../lib/cleanup.js';
 import { CpuComparison } from '../lib/cpuComparison.js';
+import { OrlopCluster } from '../lib/deployment/orlop.js';
 import { DriverProcess } from '../lib/driverProcess.js';
 import type { Row } from '../lib/report.js';
+import { ServerProcess } from '../lib/serverProcess.js';
 import { accepts, freePort, Server } from '../lib/servers.js';
 import { isSelected, type Settings } from '../lib/settings.js';
-import { startServers } from './localCluster.js';
 
 const NODES = 3;
 const KEYS = 100_000;
@@ -26,21 +26,16 @@ const DRAIN_MS = 50;
 /** Debian installs it outside a user's PATH. */
 const TWEMPROXY = existsSync('/usr/sbin/nutcracker') ? '/usr/sbin/nutcracker' : 'nutcracker';
 
-type Defer = (stop: () => unknown) => void;
-
-interface Deployment {
+interface Address {
   readonly id: string;
   readonly name: string;
   readonly port: number;
   readonly pids: readonly number[];
 }
 
-async function startOrlop({ id, name, path }: Binary, defer: Defer): Promise<Deployment> {
-  const port = await freePort();
-  const flagsOf = (n: number): string[] => (n === 0 ? ['--resp-port', `${port}`] : []);
-  const servers = await startServers(NODES, (n) => ({ path, flags: flagsOf(n) }));
-  defer(() => Promise.all(servers.map((server) => server.stop())));
-  return { id, name, port, pids: servers.map(({ pid }) => pid) };
+async function startOrlop(binary: Binary, defer: Defer): Promise<Address> {
+  const cluster = await new OrlopCluster(binary, { resp: 'first' }, defer).start();
+  return { ...binary, port: cluster.respPort(0), pids: cluster.pids };
 }
 
 function twemproxyVersion(): string {
@@ -49,65 +44,56 @@ function twemproxyVersion(): string {
   return /nutcracker-(\S+)/.exec(stderr)?.[1] ?? 'unknown';
 }
 
-async function startTwemproxy({ id, name, path }: Binary, defer: Defer): Promise<Deployment> {
+async function startTwemproxy({ id, name, path }: Binary, defer: Defer): Promise<Address> {
   const version = twemproxyVersion();
   const servers: Server[] = [];
-  defer(() => Promise.all(servers.map((server) => server.stop())));
-  while (servers.length < NODES) servers.push(await Server.start('redis', { path, threads: 1 }));
+  while (servers.length < NODES)
+    servers.push(await Server.start('redis', { path, threads: 1 }, defer));
   const [port, statsPort] = [await freePort(), await freePort()];
-  const directory = mkdtempSync(join(tmpdir(), 'orlop-bench-'));
-  defer(() => rmSync(directory, { recursive: true, force: true }));
-  const file = join(directory, 'twemproxy.yml');
+  const file = join(temporaryDirectory(defer), 'twemproxy.yml');
   const list = servers.map((server) => `    - 127.0.0.1:${server.port}:1\n`).join('');
   writeFileSync(file, `pool:\n  listen: 127.0.0.1:${port}\n  redis: true\n  servers:\n${list}`);
   const stats = ['--stats-addr', '127.0.0.1', '--stats-port', `${statsPort}`];
-  const proxy = spawn(TWEMPROXY, [...stats, '--conf-file', file], { stdio: 'ignore' });
-  await once(proxy, 'spawn');
-  defer(() => proxy.kill());
-  while (!(await accepts(port))) {
-    if (proxy.exitCode !== null) throw new Error('twemproxy did not start');
-    await sleep(20);
-  }
-  const pids = [proxy.pid as number, ...servers.map(({ pid }) => pid)];
+  const proxy = new ServerProcess([TWEMPROXY, ...stats, '--conf-file', file], port);
+  defer(() => proxy.stop());
+  await proxy.waitUntil(() => accepts(port));
+  const pids = [proxy, ...servers].map(({ pid }) => pid);
   return { id, name: `twemproxy ${version}, ${name}`, port, pids };
 }
 
 export async function benchForwarding(settings: Settings): Promise<Row[]> {
   const [redis] = await findPeers(settings, settings.print, ['redis']);
   if (redis === undefined) return [];
-  const stops: (() => unknown)[] = [];
-  const defer: Defer = (stop) => stops.unshift(stop);
+  const { defer } = settings;
   const comparison = new CpuComparison('forwarding', settings);
-  try {
-    const targets: (Deployment & { readonly driver: DriverProcess })[] = [];
-    for (const binary of [ORLOP, ...settings.baseline.map(baselineAt), redis]) {
-      const deployment = await (binary === redis ? startTwemproxy : startOrlop)(binary, defer);
-      const driver = await DriverProcess.open({
+  const targets: (Address & { readonly driver: DriverProcess })[] = [];
+  for (const binary of [ORLOP, ...settings.baseline.map(baselineAt), redis]) {
+    const deployment = await (binary === redis ? startTwemproxy : startOrlop)(binary, defer);
+    const driver = await DriverProcess.open(
+      {
         system: 'redis',
         port: deployment.port,
         pid: deployment.pids[0] as number,
         connections: settings.connections,
-      });
-      defer(() => driver.close());
-      await driver.preload(KEYS);
-      targets.push({ ...deployment, driver });
-    }
-    for (const depth of DEPTHS) {
-      const name = `depth ${depth}`;
-      if (!isSelected(settings, name)) continue;
-      const load = { keys: KEYS, setShare: SET_SHARE, depth, perFrame: 1, warmMs: 0 };
-      const sides = targets.map((target) => ({
-        ...target,
-        async run(measuredMs: number) {
-          const { operations } = await target.driver.run({ ...load, measuredMs });
-          await sleep(DRAIN_MS);
-          return operations;
-        },
-      }));
-      await comparison.add(name, sides);
-    }
-  } finally {
-    for (const stop of stops) await stop();
+      },
+      defer,
+    );
+    await driver.preload(KEYS);
+    targets.push({ ...deployment, driver });
+  }
+  for (const depth of DEPTHS) {
+    const name = `depth ${depth}`;
+    if (!isSelected(settings, name)) continue;
+    const load = { keys: KEYS, setShare: SET_SHARE, depth, perFrame: 1, warmMs: 0 };
+    const sides = targets.map((target) => ({
+      ...target,
+      async run(measuredMs: number) {
+        const { operations } = await target.driver.run({ ...load, measuredMs });
+        await sleep(DRAIN_MS);
+        return operations;
+      },
+    }));
+    await comparison.add(name, sides);
   }
   settings.print(comparison.toString());
   return comparison.rows;

@@ -5,10 +5,8 @@
  * A start takes seconds and so does filling the nodes, so the events share deployments. No load
  * runs during an event, since it would refill what was lost, except while a node is to miss writes.
  */
-import { mkdtemp, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import type { Binary } from '../lib/binaries.js';
+import { withCleanup } from '../lib/cleanup.js';
 import { type Row, table, writeResult } from '../lib/report.js';
 import {
   binariesOf,
@@ -20,7 +18,7 @@ import {
   type Phase,
   type Print,
 } from './benchmark.js';
-import { type Deployment, OrlopDeployment, RedisDeployment } from './fullDeployments.js';
+import { type FullNodes, FullOrlop, startFullNodes } from './fullDeployments.js';
 import { CacheAside, measureHits } from './fullLoad.js';
 
 /** Writes two thirds of the log that Orlop's first compaction waits for. */
@@ -56,7 +54,7 @@ class Series {
     return events.some((event) => this.#events.includes(event));
   }
 
-  async #measure(event: Event | typeof BASELINE, { port }: Deployment): Promise<void> {
+  async #measure(event: Event | typeof BASELINE, { port }: FullNodes): Promise<void> {
     if (event !== BASELINE && !this.#wants(event)) return;
     const hits = await measureHits(port);
     this.hits.set(event, hits);
@@ -67,26 +65,20 @@ class Series {
   /** Runs `use` on full nodes. Its second argument runs the load again. */
   async #withNodes(
     count: number,
-    hasData: boolean,
-    use: (nodes: Deployment, rewarm: () => Promise<void>) => Promise<void>,
+    hasLog: boolean,
+    use: (nodes: FullNodes, rewarm: () => Promise<void>) => Promise<void>,
   ): Promise<void> {
-    const directory = hasData ? await mkdtemp(join(tmpdir(), 'orlop-full-')) : undefined;
-    const options = { binary: this.binary, policy: this.policy, directory };
-    const nodes = new (this.binary.system === 'orlop' ? OrlopDeployment : RedisDeployment)(options);
-    const load = new CacheAside();
-    const rewarm = (): Promise<void> => load.run(nodes.port, REWARM_READS);
-    try {
-      await nodes.form(count);
+    await withCleanup(async (defer) => {
+      const nodes = await startFullNodes(this.binary, this.policy, { nodes: count, hasLog }, defer);
+      const load = new CacheAside();
+      const rewarm = (): Promise<void> => load.run(nodes.port, REWARM_READS);
       await load.run(nodes.port, WARM_READS);
-      if (hasData && this.phase === 'after') {
+      if (hasLog && this.phase === 'after') {
         while ((await nodes.countCompactions()) < COMPACTIONS) await rewarm();
         await rewarm();
       }
       await use(nodes, rewarm);
-    } finally {
-      await nodes.close();
-      if (directory !== undefined) await rm(directory, { recursive: true });
-    }
+    });
   }
 
   async run(): Promise<void> {
@@ -103,7 +95,7 @@ class Series {
     });
   }
 
-  async #runAlone(node: Deployment, rewarm: () => Promise<void>): Promise<void> {
+  async #runAlone(node: FullNodes, rewarm: () => Promise<void>): Promise<void> {
     await this.#measure(BASELINE, node);
     if (this.#wants('restart')) await restart(node, 0, 'SIGTERM');
     await this.#measure('restart', node);
@@ -113,31 +105,31 @@ class Series {
     await this.#measure('crash', node);
   }
 
-  async #runCluster(nodes: Deployment, rewarm: () => Promise<void>): Promise<void> {
+  async #runCluster(nodes: FullNodes, rewarm: () => Promise<void>): Promise<void> {
     await this.#measure('steady', nodes);
     if (this.#wants('stopped', 'rolling')) {
-      await nodes.stop(0, 'SIGTERM');
+      await nodes.kill(0, 'SIGTERM');
       await this.#measure('stopped', nodes);
-      await nodes.start(0);
+      await nodes.restart(0);
       if (this.#wants('rolling')) for (const n of [1, 2]) await restart(nodes, n, 'SIGTERM');
       await this.#measure('rolling', nodes);
       await rewarm();
     }
     for (const [event, rounds] of MISSED_ROUNDS.filter(([it]) => this.#wants(it))) {
-      await nodes.stop(0, 'SIGTERM');
+      await nodes.kill(0, 'SIGTERM');
       for (let round = 0; round < rounds; round++) await rewarm();
-      await nodes.start(0);
+      await nodes.restart(0);
       await this.#measure(event, nodes);
       await rewarm();
     }
     if (this.#wants('killed')) {
-      await nodes.stop(0, 'SIGKILL');
+      await nodes.kill(0, 'SIGKILL');
       await this.#measure('killed', nodes);
-      await nodes.start(0);
+      await nodes.restart(0);
       await rewarm();
     }
-    if (!(nodes instanceof OrlopDeployment) || !this.#wants('join', 'leave')) return;
-    await nodes.start(3);
+    if (!(nodes instanceof FullOrlop) || !this.#wants('join', 'leave')) return;
+    await nodes.add();
     await this.#measure('join', nodes);
     if (!this.#wants('leave')) return;
     // Until each node has filled its memory with the keys that it owns now.
@@ -155,9 +147,9 @@ class Series {
   }
 }
 
-async function restart(nodes: Deployment, n: number, signal: NodeJS.Signals): Promise<void> {
-  await nodes.stop(n, signal);
-  await nodes.start(n);
+async function restart(nodes: FullNodes, n: number, signal: NodeJS.Signals): Promise<void> {
+  await nodes.kill(n, signal);
+  await nodes.restart(n);
 }
 
 function tableOf(policy: string, all: readonly Series[]): string {

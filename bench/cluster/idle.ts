@@ -2,17 +2,15 @@
  * CPU time and wake-ups of nodes that get no requests. All nodes of all builds run at once and are
  * measured over the same intervals, so they share whatever else happens on the machine.
  */
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { connect } from '../../src/client/index.js';
 import { type Binary, baselineAt, ORLOP } from '../lib/binaries.js';
+import type { Defer } from '../lib/cleanup.js';
+import { OrlopCluster } from '../lib/deployment/orlop.js';
 import { type ThreadUsage, threadUsageOf } from '../lib/processCpu.js';
-import { median, medianRatio, type Row, table } from '../lib/report.js';
-import type { Server } from '../lib/servers.js';
+import { median, medianRatio, type Row, table, UNMEASURED } from '../lib/report.js';
+import type { ServerProcess } from '../lib/serverProcess.js';
 import type { Flags, Print } from './benchmark.js';
-import { startServers } from './localCluster.js';
 
 interface Scenario {
   readonly name: string;
@@ -37,11 +35,11 @@ const TTL_MS = 3_600_000;
 interface Group {
   readonly scenario: Scenario;
   readonly binary: Binary;
-  readonly servers: readonly Server[];
+  readonly servers: readonly ServerProcess[];
   readonly rounds: ThreadUsage[];
 }
 
-async function storeKeys({ port }: Server, keys: number): Promise<void> {
+async function storeKeys({ port }: ServerProcess, keys: number): Promise<void> {
   const client = connect(`ws://127.0.0.1:${port}`);
   try {
     for (let first = 0; first < keys; first += BATCH_KEYS) {
@@ -53,16 +51,6 @@ async function storeKeys({ port }: Server, keys: number): Promise<void> {
   } finally {
     await client.close();
   }
-}
-
-async function startGroup(scenario: Scenario, binary: Binary, folder: string): Promise<Group> {
-  const servers = await startServers(scenario.nodes, () => ({
-    path: binary.path,
-    data: scenario.hasData
-      ? { directory: mkdtempSync(join(folder, 'node-')), fsync: 'everysec' }
-      : undefined,
-  }));
-  return { scenario, binary, servers, rounds: [] };
 }
 
 /** Adds one round to a group. */
@@ -86,14 +74,11 @@ const wakeupsOf = ({ rounds }: Group): number => median(rounds.map(({ wakeups })
 /** The operation of a row is a wake-up. */
 function rowOf(group: Group): Row {
   return {
+    ...UNMEASURED,
     system: group.binary.id,
     scenario: `idle ${group.scenario.name}`,
     opsPerSecond: wakeupsOf(group),
-    p50Us: null,
-    p99Us: null,
-    p999Us: null,
     cpuUsPerOp: (median(cpuOf(group)) * 1e6) / wakeupsOf(group),
-    driverCpu: null,
   };
 }
 
@@ -114,31 +99,23 @@ function report(groups: readonly Group[], print: Print): void {
 }
 
 /** Measures idle nodes of this build and, with `--baseline`, of another. */
-export async function benchIdle(flags: Flags, print: Print): Promise<Row[]> {
+export async function benchIdle(flags: Flags, print: Print, defer: Defer): Promise<Row[]> {
   const binaries = flags.baseline === undefined ? [ORLOP] : [ORLOP, baselineAt(flags.baseline)];
-  const folder = mkdtempSync(join(tmpdir(), 'orlop-idle-'));
   const groups: Group[] = [];
-  // Each server has an exit handler, and there are more than Node's warning limit.
-  process.setMaxListeners(0);
-  try {
-    for (const scenario of SCENARIOS) {
-      print(`starting ${scenario.name}`);
-      for (const binary of binaries) {
-        const group = await startGroup(scenario, binary, folder);
-        groups.push(group);
-        const [first] = group.servers;
-        if (scenario.hasData && first !== undefined) await storeKeys(first, flags.keys);
-      }
+  for (const scenario of SCENARIOS) {
+    print(`starting ${scenario.name}`);
+    for (const binary of binaries) {
+      const { nodes, hasData } = scenario;
+      const cluster = await new OrlopCluster(binary, { nodes, hasLog: hasData }, defer).start();
+      groups.push({ scenario, binary, servers: cluster.servers, rounds: [] });
+      if (hasData) await storeKeys(cluster.at(0), flags.keys);
     }
-    print(`waiting ${SETTLE_MS / 1000} s for the nodes to settle`);
-    await sleep(SETTLE_MS);
-    for (let round = 0; round < flags.rounds; round++) {
-      await Promise.all(groups.map((group) => measure(group, flags.seconds)));
-    }
-    report(groups, print);
-    return groups.map(rowOf);
-  } finally {
-    await Promise.all(groups.flatMap(({ servers }) => servers.map((server) => server.stop())));
-    rmSync(folder, { recursive: true, force: true });
   }
+  print(`waiting ${SETTLE_MS / 1000} s for the nodes to settle`);
+  await sleep(SETTLE_MS);
+  for (let round = 0; round < flags.rounds; round++) {
+    await Promise.all(groups.map((group) => measure(group, flags.seconds)));
+  }
+  report(groups, print);
+  return groups.map(rowOf);
 }

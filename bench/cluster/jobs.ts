@@ -6,16 +6,18 @@
 import { createRequire } from 'node:module';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { packageFile } from '../../src/base/packageRoot.js';
-import { closedLoop, type Defer, type Load, withCleanup } from '../commands/load.js';
-import { deploy, SETUPS, startReplicatedRedis, temporaryLog } from '../commands/setups.js';
+import { closedLoop, type Load } from '../commands/load.js';
+import { deploy, SETUPS } from '../commands/setups.js';
 import { type Binary, baselineAt, findPeers, ORLOP } from '../lib/binaries.js';
+import { type Defer, withCleanup } from '../lib/cleanup.js';
 import { CpuComparison, type Side } from '../lib/cpuComparison.js';
+import { NODE_MEMORY_MB } from '../lib/deployment/deployment.js';
+import { OrlopCluster } from '../lib/deployment/orlop.js';
+import { RedisReplicas } from '../lib/deployment/redis.js';
 import type { Row } from '../lib/report.js';
-import { freePort } from '../lib/servers.js';
+import { getJson } from '../lib/servers.js';
 import { isSelected, type Settings } from '../lib/settings.js';
-import { startServers } from './localCluster.js';
 
-const NODES = 3;
 export const DATABASE = 2;
 const IN_FLIGHT = 50;
 const JOB_OPTIONS = { removeOnComplete: true };
@@ -61,7 +63,7 @@ type OpenQueue = (
   url: string,
 ) => { producer: Closable; worker: JobWorker; add(data: JobData): Promise<unknown> };
 
-interface Deployment extends Omit<Side, 'run'> {
+interface QueueServers extends Omit<Side, 'run'> {
   /** By where the clients connect. Those of Redis always use the primary. */
   readonly ports: { readonly master: number; readonly replica: number };
 }
@@ -95,31 +97,30 @@ export function queueFlags(quotaMb: number): string[] {
   return ['--unsharded-databases', `${DATABASE}`, '--quota', `${DATABASE}=${quotaMb}mb:noeviction`];
 }
 
-/** A quarter of each node's memory is for the queues. */
-export async function startOrlop(
-  { id, name, path }: Binary,
+/** Three nodes with logs. A quarter of the memory of each Orlop node is for the queues. */
+export async function startQueueServers(
+  binary: Binary,
   defer: Defer,
-  memoryMb = 256,
-): Promise<Deployment> {
-  const ports = await Promise.all(Array.from({ length: NODES }, freePort));
-  const servers = await startServers(NODES, (n) => ({
-    path,
-    data: temporaryLog(defer),
-    memoryMb,
-    flags: [...queueFlags(memoryMb / 4), '--resp-port', `${ports[n]}`],
-  }));
-  defer(() => Promise.all(servers.map((server) => server.stop('SIGKILL'))));
-  const urlOf = (kind: string): string =>
-    `http://127.0.0.1:${servers[0]?.port}/v1/${kind}/probe?database=${DATABASE}`;
-  await fetch(urlOf('keys'), { method: 'PUT', body: '1', headers: { 'orlop-level': 'all' } });
-  const { owners } = (await (await fetch(urlOf('meta'))).json()) as { owners: string[] };
-  const [master = 0, replica = 0] = owners.map((node) => ports[Number(node.replace('node-', ''))]);
-  return { id, name, ports: { master, replica }, pids: servers.map(({ pid }) => pid) };
-}
-
-export async function startRedis(redis: Binary, defer: Defer): Promise<Deployment> {
-  const { port, pids } = await startReplicatedRedis(redis, true, defer);
-  return { ...redis, ports: { master: port, replica: port }, pids };
+  memoryMb = NODE_MEMORY_MB,
+): Promise<QueueServers> {
+  if (binary.system === 'redis') {
+    const redis = await new RedisReplicas(binary, { hasLog: true }, defer).start();
+    return {
+      ...binary,
+      ports: { master: redis.respPort(0), replica: redis.respPort(0) },
+      pids: redis.pids,
+    };
+  }
+  const options = { hasLog: true, memoryMb, resp: 'all', flags: queueFlags(memoryMb / 4) } as const;
+  const cluster = await new OrlopCluster(binary, options, defer).start();
+  const probe = `probe?database=${DATABASE}`;
+  const url = `http://127.0.0.1:${cluster.at(0).port}/v1/keys/${probe}`;
+  await fetch(url, { method: 'PUT', body: '1', headers: { 'orlop-level': 'all' } });
+  const { owners } = await getJson<{ owners: string[] }>(cluster.at(0), `/v1/meta/${probe}`);
+  const [master = 0, replica = 0] = owners.map((node) =>
+    cluster.respPort(Number(node.replace('node-', ''))),
+  );
+  return { ...binary, ports: { master, replica }, pids: cluster.pids };
 }
 
 /** Each caller adds its next job when the worker has completed its last. */
@@ -142,21 +143,20 @@ export async function benchJobs(settings: Settings): Promise<Row[]> {
   const [redis] = await findPeers(settings, settings.print, ['redis']);
   if (redis === undefined) return [];
   const comparison = new CpuComparison('jobs', settings);
-  const orlops = [ORLOP, ...settings.baseline.map(baselineAt)];
+  const binaries = [ORLOP, ...settings.baseline.map(baselineAt), redis];
   await withCleanup(async (defer) => {
     const workload = 'BullMQ, one node';
     if (!isSelected(settings, workload)) return;
     const sides: Side[] = [];
-    for (const binary of [...orlops, redis]) {
+    for (const binary of binaries) {
       const { port, pids } = await deploy(binary, SETUPS.node, defer);
       sides.push({ ...binary, pids, run: openJobs(LIBRARIES.BullMQ, 'single', port, defer) });
     }
     await comparison.add(workload, sides, WARM_UP_MS);
   });
   await withCleanup(async (defer) => {
-    const deployments: Deployment[] = [];
-    for (const binary of orlops) deployments.push(await startOrlop(binary, defer));
-    deployments.push(await startRedis(redis, defer));
+    const deployments: QueueServers[] = [];
+    for (const binary of binaries) deployments.push(await startQueueServers(binary, defer));
     for (const [library, open] of Object.entries(LIBRARIES)) {
       for (const node of ['master', 'replica'] as const) {
         const workload = `${library}, through the ${node}`;

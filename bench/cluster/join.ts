@@ -8,37 +8,26 @@
  * if the nodes repair during it. Otherwise they are idle, and its CPU time is printed separately.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
+import { ORLOP } from '../lib/binaries.js';
+import type { Defer } from '../lib/cleanup.js';
+import { hasTopology, OrlopCluster, replicationOf } from '../lib/deployment/orlop.js';
 import { DriverProcess } from '../lib/driverProcess.js';
 import { cpuSecondsOf } from '../lib/processCpu.js';
 import { cpuRow, type Row, table } from '../lib/report.js';
-import { Server } from '../lib/servers.js';
+import type { ServerProcess } from '../lib/serverProcess.js';
+import { getJson } from '../lib/servers.js';
+import { waitFor } from '../lib/waitFor.js';
 import { keyText, VALUE_BYTES } from '../lib/workload.js';
 import type { Flags, Print } from './benchmark.js';
-import { gossipPorts, LocalCluster } from './localCluster.js';
 
 const COPIES = 3;
 const NEW_NODE = 'node-new';
 const CONNECTIONS = 50;
-const MEMORY_MB = 256;
 /** The nodes' CPU time includes responding to these polls. */
 const POLL_INTERVAL_MS = 500;
-const PHASE_TIMEOUT_MS = 600_000;
 /** Slightly less than the delay between a commit and its cleanup. */
 const CLEANUP_DELAY_MS = 58_000;
 const SAMPLED_KEYS = 1000;
-
-interface Nodes {
-  readonly nodes: readonly { readonly gossip_port: number }[];
-  readonly topology?: { readonly members: readonly unknown[]; readonly migrating: boolean };
-}
-
-interface Replication {
-  readonly repairs: { readonly runs: number };
-  readonly peers: readonly {
-    readonly id: string;
-    readonly last_repair?: { readonly seconds_ago: number; readonly complete: boolean };
-  }[];
-}
 
 interface Phase {
   readonly name: string;
@@ -46,35 +35,26 @@ interface Phase {
   readonly cpuSeconds: number;
 }
 
-async function getJson<T>({ port }: Server, path: string): Promise<T> {
-  return (await (await fetch(`http://127.0.0.1:${port}${path}`)).json()) as T;
-}
+const poll = (what: string, isDone: () => Promise<boolean>): Promise<void> =>
+  waitFor(what, isDone, POLL_INTERVAL_MS);
 
-async function itemsOf(server: Server): Promise<number> {
+async function itemsOf(server: ServerProcess): Promise<number> {
   return (await getJson<{ items: { count: number } }>(server, '/v1/stats')).items.count;
 }
 
-async function waitFor(what: string, isDone: () => Promise<boolean>): Promise<void> {
-  const deadlineMs = performance.now() + PHASE_TIMEOUT_MS;
-  while (!(await isDone())) {
-    if (performance.now() > deadlineMs) throw new Error(`timed out waiting for ${what}`);
-    await sleep(POLL_INTERVAL_MS);
-  }
-}
-
 /** Waits until the nodes together hold exactly `COPIES` copies of `keys` keys. */
-function waitForCopies(servers: readonly Server[], keys: number): Promise<void> {
-  return waitFor(`${COPIES} copies of each key`, async () => {
+function waitForCopies(servers: readonly ServerProcess[], keys: number): Promise<void> {
+  return poll(`${COPIES} copies of each key`, async () => {
     const counts = await Promise.all(servers.map(itemsOf));
     return counts.reduce((sum, count) => sum + count) === COPIES * keys;
   });
 }
 
 /** Waits until the last of `servers` and each other node have repaired from each other. */
-async function waitForRepairs(servers: readonly Server[], sinceMs: number): Promise<void> {
+async function waitForRepairs(servers: readonly ServerProcess[], sinceMs: number): Promise<void> {
   for (const server of servers) {
-    await waitFor('repair', async () => {
-      const { peers } = await getJson<Replication>(server, '/cache/replication');
+    await poll('repair', async () => {
+      const { peers } = await replicationOf(server);
       const seconds = (performance.now() - sinceMs) / 1000;
       const awaited = peers.filter(({ id }) => server === servers.at(-1) || id === NEW_NODE);
       // The reported age is rounded.
@@ -86,17 +66,15 @@ async function waitForRepairs(servers: readonly Server[], sinceMs: number): Prom
 }
 
 /** The number of repair sessions that the nodes have completed. */
-async function repairRuns(servers: readonly Server[]): Promise<number> {
-  const all = await Promise.all(
-    servers.map((server) => getJson<Replication>(server, '/cache/replication')),
-  );
+async function repairRuns(servers: readonly ServerProcess[]): Promise<number> {
+  const all = await Promise.all(servers.map(replicationOf));
   return all.reduce((sum, { repairs }) => sum + repairs.runs, 0);
 }
 
 /** Measures `run`, which may add to `servers`. */
 async function measure(
   name: string,
-  servers: readonly Server[],
+  servers: readonly ServerProcess[],
   run: () => Promise<void>,
 ): Promise<Phase> {
   const cpuSeconds = (): number => servers.reduce((sum, { pid }) => sum + cpuSecondsOf(pid), 0);
@@ -105,9 +83,9 @@ async function measure(
   return { name, seconds: (performance.now() - startMs) / 1000, cpuSeconds: cpuSeconds() - before };
 }
 
-async function write(servers: readonly Server[], keys: number): Promise<Phase> {
-  const { system, port, pid } = servers[0] as Server;
-  const driver = await DriverProcess.open({ system, port, pid, connections: CONNECTIONS });
+async function write(servers: readonly ServerProcess[], keys: number): Promise<Phase> {
+  const { port, pid } = servers[0] as ServerProcess;
+  const driver = await DriverProcess.open({ system: 'orlop', port, pid, connections: CONNECTIONS });
   try {
     return await measure('write', servers, async () => {
       await driver.churn({ from: 0, writes: keys, overwrites: 0, recent: 1 });
@@ -118,23 +96,14 @@ async function write(servers: readonly Server[], keys: number): Promise<Phase> {
   }
 }
 
-/** Starts another node, adds it to `servers`, and waits for the commit of its migration. */
-async function addNode(servers: Server[]): Promise<void> {
-  const [port] = await gossipPorts(1);
-  const { nodes } = await getJson<Nodes>(servers[0] as Server, '/cache/cluster/nodes');
-  const seeds = nodes.map((node) => `127.0.0.1:${node.gossip_port}`).join(',');
-  const flags = ['--name', NEW_NODE, '--gossip-port', `${port}`, '--join', seeds];
-  const options = { threads: 1, memoryMb: MEMORY_MB, startTimeoutMs: PHASE_TIMEOUT_MS, flags };
-  const added = await Server.start('orlop', options);
-  servers.push(added);
-  await waitFor('the migration', async () => {
-    const { topology } = await getJson<Nodes>(added, '/cache/cluster/nodes');
-    return topology?.members.length === servers.length && !topology.migrating;
-  });
+/** Starts another node, and waits for the commit of its migration. */
+async function addNode(cluster: OrlopCluster): Promise<void> {
+  await cluster.add();
+  await poll('the migration', () => hasTopology(cluster.at(COPIES), COPIES + 1));
 }
 
 /** Reads evenly spaced keys through a node, which serves those that it owns from its own store. */
-async function verifyValues({ port }: Server, keys: number): Promise<void> {
+async function verifyValues({ port }: ServerProcess, keys: number): Promise<void> {
   for (let key = 0; key < keys; key += Math.ceil(keys / SAMPLED_KEYS)) {
     const response = await fetch(`http://127.0.0.1:${port}/v1/keys/${keyText(key)}`, {
       headers: { 'orlop-routing': 'nearest' },
@@ -166,34 +135,31 @@ function report(written: Phase, phases: readonly Phase[], keys: number, moved: n
 }
 
 /** Runs the benchmark on `keys` keys. Throws if the new node lacks a key that it owns. */
-export async function benchJoin({ keys }: Flags, print: Print): Promise<Row[]> {
-  const cluster = await LocalCluster.start(COPIES, 0, 0);
-  const servers = [...cluster.servers];
-  try {
-    print(`storing ${keys} keys`);
-    const written = await write(servers, keys);
-    print('adding a fourth node');
-    const phases = [await measure('migration', servers, () => addNode(servers))];
-    const committedMs = performance.now();
-    const added = servers.at(-1) as Server;
-    const moved = await itemsOf(added);
-    phases.push(await measure('repair', servers, () => waitForRepairs(servers, committedMs)));
-    print('waiting for the cleanup');
-    const waitMs = Math.max(0, committedMs + CLEANUP_DELAY_MS - performance.now());
-    const runs = await repairRuns(servers);
-    const wait = await measure('wait', servers, () => sleep(waitMs));
-    if ((await repairRuns(servers)) > runs) phases.push({ ...wait, name: 'further repair' });
-    else print(`idle for ${wait.seconds.toFixed(0)} s: ${wait.cpuSeconds.toFixed(2)} CPU seconds`);
-    phases.push(await measure('cleanup', servers, () => waitForCopies(servers, keys)));
-    if ((await itemsOf(added)) !== moved) throw new Error('the migration missed some keys');
-    await verifyValues(added, keys);
-    for (const text of report(written, phases, keys, moved)) print(text);
-    const joinSeconds = phases.reduce((sum, { cpuSeconds }) => sum + cpuSeconds, 0);
-    return [
-      cpuRow('orlop', 'cluster join, written item', (written.cpuSeconds * 1e9) / keys),
-      cpuRow('orlop', 'cluster join, moved item', (joinSeconds * 1e9) / moved),
-    ];
-  } finally {
-    await Promise.all(servers.map((server) => server.stop()));
-  }
+export async function benchJoin({ keys }: Flags, print: Print, defer: Defer): Promise<Row[]> {
+  const nameOf = (n: number): string => (n < COPIES ? `node-${n}` : NEW_NODE);
+  const cluster = await new OrlopCluster(ORLOP, { nodes: COPIES, nameOf }, defer).start();
+  const { servers } = cluster;
+  print(`storing ${keys} keys`);
+  const written = await write(servers, keys);
+  print('adding a fourth node');
+  const phases = [await measure('migration', servers, () => addNode(cluster))];
+  const committedMs = performance.now();
+  const added = cluster.at(COPIES);
+  const moved = await itemsOf(added);
+  phases.push(await measure('repair', servers, () => waitForRepairs(servers, committedMs)));
+  print('waiting for the cleanup');
+  const waitMs = Math.max(0, committedMs + CLEANUP_DELAY_MS - performance.now());
+  const runs = await repairRuns(servers);
+  const wait = await measure('wait', servers, () => sleep(waitMs));
+  if ((await repairRuns(servers)) > runs) phases.push({ ...wait, name: 'further repair' });
+  else print(`idle for ${wait.seconds.toFixed(0)} s: ${wait.cpuSeconds.toFixed(2)} CPU seconds`);
+  phases.push(await measure('cleanup', servers, () => waitForCopies(servers, keys)));
+  if ((await itemsOf(added)) !== moved) throw new Error('the migration missed some keys');
+  await verifyValues(added, keys);
+  for (const text of report(written, phases, keys, moved)) print(text);
+  const joinSeconds = phases.reduce((sum, { cpuSeconds }) => sum + cpuSeconds, 0);
+  return [
+    cpuRow('orlop', 'cluster join, written item', (written.cpuSeconds * 1e9) / keys),
+    cpuRow('orlop', 'cluster join, moved item', (joinSeconds * 1e9) / moved),
+  ];
 }

@@ -3,14 +3,13 @@
  * transaction. The servers are those of `jobs.ts`, and the single ones have a log too.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { type Defer, withCleanup } from '../commands/load.js';
-import { temporaryLog } from '../commands/setups.js';
+import { SETUPS, start } from '../commands/setups.js';
 import { type Binary, baselineAt, findPeers, ORLOP } from '../lib/binaries.js';
+import { type Defer, withCleanup } from '../lib/cleanup.js';
 import { cpuSecondsOfAll } from '../lib/cpuComparison.js';
 import { cpuRow, type Row, table } from '../lib/report.js';
-import { startRespServer } from '../lib/respServer.js';
 import { isSelected, type Settings } from '../lib/settings.js';
-import { DATABASE, loadLibrary, queueFlags, startOrlop, startRedis } from './jobs.js';
+import { DATABASE, loadLibrary, queueFlags, startQueueServers } from './jobs.js';
 
 const OLD_JOBS = 200_000;
 const KEPT_JOBS = 1000;
@@ -122,28 +121,21 @@ type Start = (binary: Binary, defer: Defer) => Promise<{ port: number; pids: rea
 const throughNode =
   (node: 'master' | 'replica'): Start =>
   async (binary, defer) => {
-    const { ports, pids } = await (binary.system === 'redis'
-      ? startRedis(binary, defer)
-      : startOrlop(binary, defer, MEMORY_MB));
+    const { ports, pids } = await startQueueServers(binary, defer, MEMORY_MB);
     return { port: ports[node], pids };
   };
 
 const DEPLOYMENTS: Readonly<Record<string, Start>> = {
-  'one node': async (binary, defer) => {
-    const flags = queueFlags(MEMORY_MB / 4);
-    const options = { threads: 1, memoryMb: MEMORY_MB, flags, data: temporaryLog(defer) };
-    const { server, port } = await startRespServer(binary, options);
-    defer(() => server.stop('SIGKILL'));
-    return { port, pids: [server.pid] };
-  },
+  'one node': (binary, defer) =>
+    start(binary, { ...SETUPS.log, memoryMb: MEMORY_MB, flags: queueFlags(MEMORY_MB / 4) }, defer),
   'through the master': throughNode('master'),
   'through the replica': throughNode('replica'),
 };
 
 /** Returns the CPU time in milliseconds, on new servers. */
-function measure(binary: Binary, start: Start, workload: Workload): Promise<number> {
+function measure(binary: Binary, startServers: Start, workload: Workload): Promise<number> {
   return withCleanup(async (defer) => {
-    const { port, pids } = await start(binary, defer);
+    const { port, pids } = await startServers(binary, defer);
     const options = { connection: { url: `redis://127.0.0.1:${port}/${DATABASE}` } };
     const queue = new (bullMq().Queue)('mail', options);
     defer(() => queue.close());
@@ -166,13 +158,13 @@ export async function benchLargeJobs(settings: Settings): Promise<Row[]> {
   const binaries = [ORLOP, ...settings.baseline.map(baselineAt), redis];
   const rows: Row[] = [];
   const lines: string[][] = [];
-  for (const [deployment, start] of Object.entries(DEPLOYMENTS)) {
+  for (const [deployment, startServers] of Object.entries(DEPLOYMENTS)) {
     for (const [call, workload] of Object.entries(WORKLOADS)) {
       const name = `${call}, ${deployment}`;
       if (!isSelected(settings, name)) continue;
       const times: number[] = [];
       for (const binary of binaries) {
-        const cpuMs = await measure(binary, start, workload);
+        const cpuMs = await measure(binary, startServers, workload);
         times.push(cpuMs);
         rows.push({ ...cpuRow(binary.id, `large-jobs ${name}`, cpuMs * 1e6), server: binary.name });
       }

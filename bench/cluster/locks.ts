@@ -11,10 +11,10 @@ import {
   measure,
   medianUsOf,
   type Round,
+  startDurableCluster,
   strongContender,
   tableOf,
   WORKLOADS,
-  withDurableCluster,
 } from './callers.js';
 import type { Tenure } from './lockContender.js';
 
@@ -59,35 +59,31 @@ async function contend(
   };
 }
 
-export const benchLocks: Benchmark = (flags, print) =>
-  withDurableCluster(async (cluster) => {
-    const urls = cluster.servers.map(({ port }) => `ws://127.0.0.1:${port}`);
-    const children = Array.from({ length: PROCESSES }, () =>
-      fork(ENTRY, urls, { serialization: 'advanced' }),
-    );
-    const writer = strongContender(cluster, 'strong');
-    const writes: Round[] = [];
-    const handovers: Round[] = [];
-    try {
-      for (let round = 0; round <= flags.rounds; round++) {
-        const seconds = round === 0 ? Math.max(MIN_WARM_UP_SECONDS, flags.seconds) : flags.seconds;
-        const handover = await contend(children, cluster.pids, seconds);
-        const write = await measure(writer, WORKLOADS.sequentialWrite, seconds);
-        if (round === 0) continue;
-        handovers.push(handover);
-        writes.push(write);
-      }
-    } finally {
-      for (const child of children) child.kill();
-    }
-    const series = { 'sequential write': writes, [`handover, ${PROCESSES} processes`]: handovers };
-    const rows = Object.entries(series).map(([scenario, rounds]) => ({
-      ...rowOf(scenario, rounds),
-      server: writer.name,
-      driverCpu: median(rounds.map(({ driverCpu }) => driverCpu)),
-    }));
-    const ratio = medianRatio(handovers.map(medianUsOf), writes.map(medianUsOf));
-    print(tableOf(rows));
-    print(`median handover / write: ${ratio.toFixed(2)}`);
-    return rows;
-  });
+export const benchLocks: Benchmark = async (flags, print, defer) => {
+  const cluster = await startDurableCluster(defer);
+  const children = Array.from({ length: PROCESSES }, () =>
+    fork(ENTRY, cluster.urls, { serialization: 'advanced' }),
+  );
+  for (const child of children) defer(() => child.kill());
+  const writer = strongContender(cluster, 'strong');
+  const writes: Round[] = [];
+  const handovers: Round[] = [];
+  for (let round = 0; round <= flags.rounds; round++) {
+    const seconds = round === 0 ? Math.max(MIN_WARM_UP_SECONDS, flags.seconds) : flags.seconds;
+    const handover = await contend(children, cluster.pids, seconds);
+    const write = await measure(writer, WORKLOADS.sequentialWrite, seconds);
+    if (round === 0) continue;
+    handovers.push(handover);
+    writes.push(write);
+  }
+  const series = { 'sequential write': writes, [`handover, ${PROCESSES} processes`]: handovers };
+  const rows = Object.entries(series).map(([scenario, rounds]) => ({
+    ...rowOf(scenario, rounds),
+    server: writer.name,
+    driverCpu: median(rounds.map(({ driverCpu }) => driverCpu)),
+  }));
+  const ratio = medianRatio(handovers.map(medianUsOf), writes.map(medianUsOf));
+  print(tableOf(rows));
+  print(`median handover / write: ${ratio.toFixed(2)}`);
+  return rows;
+};

@@ -1,6 +1,7 @@
 /** Entry point of `npm run bench -- cluster`, which runs the named cluster benchmarks. */
 import { Command, Option } from 'commander';
 import { POLICIES } from '../../src/config/config.js';
+import { withCleanup } from '../lib/cleanup.js';
 import {
   createPrinter,
   oneOf,
@@ -97,7 +98,8 @@ async function main(): Promise<void> {
   for (const name of selectedOr(program, defaults)) {
     const rounds = flags.rounds ?? defaultRoundsOf(name);
     const keys = flags.keys ?? (name === 'large' ? 5_000_000 : 100_000);
-    const rows = await ALL[name]({ ...flags, rounds, keys }, print);
+    const benchmark: Benchmark = ALL[name];
+    const rows = await withCleanup((defer) => benchmark({ ...flags, rounds, keys }, print, defer));
     if (rows.length > 0)
       writeReport(name === 'replication' ? 'cluster' : `cluster-${name}`, rows, about);
     all.push(...rows);

@@ -6,7 +6,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { seededRandom } from '../../src/base/random.js';
 import { KEYSPACE_COMMANDS } from '../../src/redis/engine/commandTable.js';
-import { Connection, encodeCommands } from '../commands/connection.js';
+import { Connection } from '../commands/connection.js';
 import {
   createFixtures,
   fixturesOf,
@@ -17,15 +17,13 @@ import {
 } from '../commands/examples.js';
 import {
   DEFAULT_SHAPE,
-  type Defer,
   forEachId,
   loadFixtures,
   type Shape,
   type Target,
   type Workload,
-  withCleanup,
 } from '../commands/load.js';
-import { type Deployment, deploy, SETUPS, type Setup } from '../commands/setups.js';
+import { deploy, type RunningSetup, SETUPS, type Setup } from '../commands/setups.js';
 import {
   COMMON_COMMANDS,
   example,
@@ -36,8 +34,10 @@ import {
   titleOf,
 } from '../commands/workloads.js';
 import { type Binary, baselineAt, findPeers, ORLOP } from '../lib/binaries.js';
+import { type Defer, withCleanup } from '../lib/cleanup.js';
 import { type Compared, CpuComparison, type Side } from '../lib/cpuComparison.js';
 import { median, medianRatio, type Row, table, usText } from '../lib/report.js';
+import { encodeCommands } from '../lib/respCalls.js';
 import { isSelected, type Settings } from '../lib/settings.js';
 import { openSteadyLoad } from './steadyLoad.js';
 
@@ -245,7 +245,7 @@ interface TimedSide extends Side {
   readonly times: number[];
 }
 
-async function sideOf({ open }: Case, deployment: Deployment, defer: Defer): Promise<TimedSide> {
+async function sideOf({ open }: Case, deployment: RunningSetup, defer: Defer): Promise<TimedSide> {
   const load = await open(deployment, defer);
   const times: number[] = [];
   const run = async (ms: number): Promise<number> => {
@@ -284,7 +284,7 @@ export async function compareCases(
     const selected = cases.filter(({ name }) => isSelected(settings, name));
     if (selected.length === 0) continue;
     await withCleanup(async (deferStop) => {
-      const deployments: Deployment[] = [];
+      const deployments: RunningSetup[] = [];
       for (const binary of binaries) deployments.push(await deploy(binary, setup, deferStop));
       for (const it of selected) {
         const ms = settings.measuredMs * (it.timeShare ?? 1);

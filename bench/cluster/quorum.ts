@@ -55,19 +55,15 @@ async function compare(
 
 /** Returns the benchmark that compares the levels for each of `commands`. */
 export function benchQuorum(...commands: readonly CommandName[]): Benchmark {
-  return async (flags, print) => {
-    const cluster = await LocalCluster.start(NODES, CONNECTIONS.length, CONNECTIONS);
+  return async (flags, print, defer) => {
+    const cluster = await LocalCluster.start(NODES, CONNECTIONS.length, CONNECTIONS, defer);
     const comparisons: Comparison[] = [];
-    try {
-      print(`storing ${flags.keys} keys`);
-      await cluster.preload(flags.keys);
-      for (const command of commands) {
-        for (const perFrame of FRAME_SIZES) {
-          comparisons.push(await compare(cluster, command, perFrame, flags));
-        }
+    print(`storing ${flags.keys} keys`);
+    await cluster.preload(flags.keys);
+    for (const command of commands) {
+      for (const perFrame of FRAME_SIZES) {
+        comparisons.push(await compare(cluster, command, perFrame, flags));
       }
-    } finally {
-      await cluster.stop();
     }
     const rows = comparisons.flatMap((comparison) => comparison.rows);
     const lines = rows.map((row) => [row.scenario, ...metricCells(row)]);

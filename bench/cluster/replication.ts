@@ -7,6 +7,7 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { newLatencies, percentilesOf, TICKS_PER_MS } from '../../src/cli/bench/latencies.js';
+import { type Defer, withCleanup } from '../lib/cleanup.js';
 import { medianRatio, metricCells, type Row, table, usText } from '../lib/report.js';
 import { cpuUsOf, type Flags, type Print, rowOf } from './benchmark.js';
 import { type ClusterResult, LocalCluster } from './localCluster.js';
@@ -31,25 +32,25 @@ interface Throughput {
 }
 
 /** Measures one node and three nodes in alternating rounds. */
-async function throughput({ keys, rounds, seconds }: Flags, print: Print): Promise<Throughput> {
+async function throughput(
+  { keys, rounds, seconds }: Flags,
+  print: Print,
+  defer: Defer,
+): Promise<Throughput> {
   const load = { keys, depth: DEPTH, setShare: SET_SHARE, measuredMs: seconds * 1000 };
   const clusters: LocalCluster[] = [];
-  try {
-    for (const nodes of [1, NODES])
-      clusters.push(await LocalCluster.start(nodes, DRIVERS, CONNECTIONS));
-    print(`storing ${keys} keys`);
-    for (const cluster of clusters) await cluster.preload(keys);
-    for (const cluster of clusters) await cluster.run({ ...load, measuredMs: WARM_MS });
-    const results = clusters.map((): ClusterResult[] => []);
-    for (let round = 0; round < rounds; round++) {
-      for (const [n, cluster] of clusters.entries()) results[n]?.push(await cluster.run(load));
-    }
-    const [single = [], replicated = []] = results;
-    const share = medianRatio(single.map(cpuUsOf), replicated.map(cpuUsOf));
-    return { rows: [rowOf('cluster 1 node', single), rowOf(CLUSTER_SCENARIO, replicated)], share };
-  } finally {
-    for (const cluster of clusters) await cluster.stop();
+  for (const nodes of [1, NODES])
+    clusters.push(await LocalCluster.start(nodes, DRIVERS, CONNECTIONS, defer));
+  print(`storing ${keys} keys`);
+  for (const cluster of clusters) await cluster.preload(keys);
+  for (const cluster of clusters) await cluster.run({ ...load, measuredMs: WARM_MS });
+  const results = clusters.map((): ClusterResult[] => []);
+  for (let round = 0; round < rounds; round++) {
+    for (const [n, cluster] of clusters.entries()) results[n]?.push(await cluster.run(load));
   }
+  const [single = [], replicated = []] = results;
+  const share = medianRatio(single.map(cpuUsOf), replicated.map(cpuUsOf));
+  return { rows: [rowOf('cluster 1 node', single), rowOf(CLUSTER_SCENARIO, replicated)], share };
 }
 
 /** Times SETs at level `all` until `load` completes. */
@@ -74,27 +75,28 @@ async function probe(cluster: LocalCluster, load: Promise<ClusterResult>): Promi
 }
 
 /** Measures replication lag at the lowest depth that reaches half of `full` operations/s. */
-async function lag({ keys, rounds, seconds }: Flags, full: number, print: Print): Promise<Row[]> {
-  const cluster = await LocalCluster.start(NODES, DRIVERS, 1);
+async function lag(
+  { keys, rounds, seconds }: Flags,
+  full: number,
+  print: Print,
+  defer: Defer,
+): Promise<Row[]> {
+  const cluster = await LocalCluster.start(NODES, DRIVERS, 1, defer);
   const measure = async (depth: number, measuredMs: number): Promise<Row[]> => {
     const load = cluster.run({ keys, depth, setShare: SET_SHARE, measuredMs });
     const set = await probe(cluster, load);
     return [rowOf(`${CLUSTER_SCENARIO}, reduced load`, [await load]), set];
   };
   const isHalf = ([part]: readonly Row[]): boolean => (part?.opsPerSecond ?? 0) >= full / 2;
-  try {
-    print('measuring SETs at level all under reduced load');
-    await cluster.preload(keys);
-    let rows: Row[] = [];
-    for (const depth of HALF_DEPTHS) {
-      rows = await measure(depth, TRIAL_MS);
-      if (isHalf(rows)) rows = await measure(depth, rounds * seconds * 1000);
-      if (isHalf(rows)) break;
-    }
-    return rows;
-  } finally {
-    await cluster.stop();
+  print('measuring SETs at level all under reduced load');
+  await cluster.preload(keys);
+  let rows: Row[] = [];
+  for (const depth of HALF_DEPTHS) {
+    rows = await measure(depth, TRIAL_MS);
+    if (isHalf(rows)) rows = await measure(depth, rounds * seconds * 1000);
+    if (isHalf(rows)) break;
   }
+  return rows;
 }
 
 function report(rows: readonly Row[], share: number, print: Print): void {
@@ -109,9 +111,11 @@ function report(rows: readonly Row[], share: number, print: Print): void {
 }
 
 /** Measures the cost of replication, and the replication lag. */
-export async function benchReplication(flags: Flags, print: Print): Promise<Row[]> {
-  const { rows: full, share } = await throughput(flags, print);
-  const rows = [...full, ...(await lag(flags, full.at(-1)?.opsPerSecond ?? 0, print))];
+export async function benchReplication(flags: Flags, print: Print, defer: Defer): Promise<Row[]> {
+  const { rows: full, share } = await withCleanup((deferStop) =>
+    throughput(flags, print, deferStop),
+  );
+  const rows = [...full, ...(await lag(flags, full.at(-1)?.opsPerSecond ?? 0, print, defer))];
   report(rows, share, print);
   return rows;
 }

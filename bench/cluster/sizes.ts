@@ -4,12 +4,21 @@
  * up to three copies.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { connect } from '../../src/client/index.js';
+import { ORLOP } from '../lib/binaries.js';
+import { type Defer, withCleanup } from '../lib/cleanup.js';
 import { cpuSecondsOfAll } from '../lib/cpuComparison.js';
+import { OrlopCluster } from '../lib/deployment/orlop.js';
 import { cpuRow, median, type Row, table, usText } from '../lib/report.js';
 import type { Flags, Print } from './benchmark.js';
-import { alternate, type Contender, DRAIN_MS, KEYS, preload, VALUE, WORKLOADS } from './callers.js';
-import { startServers } from './localCluster.js';
+import {
+  alternate,
+  type Contender,
+  cacheContender,
+  DRAIN_MS,
+  KEYS,
+  preload,
+  WORKLOADS,
+} from './callers.js';
 
 const SIZES = [1, 3, 6, 9];
 /** Replication and garbage collection go on for a moment after the load. */
@@ -55,42 +64,33 @@ async function idleShare(pids: readonly number[], { rounds, seconds }: Flags): P
   return median(shares);
 }
 
-async function measureSize(nodes: number, flags: Flags): Promise<{ rows: Row[]; idle: number }> {
-  const servers = await startServers(nodes);
-  const client = connect(servers.map(({ port }) => `ws://127.0.0.1:${port}`));
-  try {
-    const contender: Contender = {
-      system: 'orlop',
-      name: `${nodes} nodes`,
-      pids: servers.map(({ pid }) => pid),
-      write: (key) => client.set(key, VALUE),
-      read: (key) => client.get(key),
-      preload: (key) => client.set(key, VALUE, { level: 'all' }),
-    };
-    await preload(contender);
-    const rows: Row[] = [];
-    for (const workload of [WORKLOADS.read, WORKLOADS.write])
-      rows.push(...(await alternate([contender], workload, flags)).map(({ row }) => row));
-    if (nodes > 1) {
-      const row = cpuRow(
-        'orlop',
-        'a copy, at an equal load',
-        1000 * (await copyUs(contender, flags)),
-      );
-      rows.push({ ...row, server: contender.name });
-    }
-    return { rows, idle: await idleShare(contender.pids, flags) };
-  } finally {
-    await client.close();
-    await Promise.all(servers.map((server) => server.stop()));
+async function measureSize(
+  nodes: number,
+  flags: Flags,
+  defer: Defer,
+): Promise<{ rows: Row[]; idle: number }> {
+  const cluster = await new OrlopCluster(ORLOP, { nodes }, defer).start();
+  const contender = cacheContender(cluster, `${nodes} nodes`);
+  await preload(contender);
+  const rows: Row[] = [];
+  for (const workload of [WORKLOADS.read, WORKLOADS.write])
+    rows.push(...(await alternate([contender], workload, flags)).map(({ row }) => row));
+  if (nodes > 1) {
+    const row = cpuRow(
+      'orlop',
+      'a copy, at an equal load',
+      1000 * (await copyUs(contender, flags)),
+    );
+    rows.push({ ...row, server: contender.name });
   }
+  return { rows, idle: await idleShare(contender.pids, flags) };
 }
 
 export async function benchSizes(flags: Flags, print: Print): Promise<Row[]> {
   const all: Row[] = [];
   const lines: string[][] = [];
   for (const nodes of SIZES) {
-    const { rows, idle } = await measureSize(nodes, flags);
+    const { rows, idle } = await withCleanup((defer) => measureSize(nodes, flags, defer));
     all.push(...rows);
     const [read = '', write = '', copy = ''] = rows.map(({ cpuUsPerOp }) => usText(cpuUsPerOp));
     lines.push([`${nodes}`, read, write, copy, (100 * idle).toFixed(2)]);

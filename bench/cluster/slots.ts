@@ -3,10 +3,11 @@
  */
 import { Cluster, Redis } from 'ioredis';
 import { createCluster } from 'redis';
+import { ORLOP } from '../lib/binaries.js';
+import { withCleanup } from '../lib/cleanup.js';
+import { OrlopCluster } from '../lib/deployment/orlop.js';
 import { cpuRow, median, type Row, table } from '../lib/report.js';
-import { freePort } from '../lib/servers.js';
 import type { Flags, Print } from './benchmark.js';
-import { startServers } from './localCluster.js';
 
 const HOST = '127.0.0.1';
 const SIZES = [1, 3];
@@ -65,19 +66,15 @@ export async function benchSlots({ rounds }: Flags, print: Print): Promise<Row[]
   const lines: string[][] = [];
   let names: string[] = [];
   for (const nodes of SIZES) {
-    const port = await freePort();
-    const servers = await startServers(nodes, (n) => ({
-      flags: ['--resp-cluster-port', String(n === 0 ? port : 0)],
-    }));
-    try {
+    await withCleanup(async (defer) => {
+      const cluster = await new OrlopCluster(ORLOP, { nodes, resp: 'cluster' }, defer).start();
+      const port = cluster.respPort(0);
       const size = await replySize(port);
       const costs = Object.entries(await clientCosts(port, rounds));
       names = costs.map(([name]) => `${name}, CPU ms`);
       lines.push([...[nodes, ...size].map(String), ...costs.map(([, ms]) => ms.toFixed(1))]);
       rows.push(...costs.map(([name, ms]) => cpuRow('orlop', `${name}, ${nodes} nodes`, ms * 1e6)));
-    } finally {
-      await Promise.all(servers.map((server) => server.stop()));
-    }
+    });
   }
   print(table(['nodes', 'ranges', 'kB', ...names], lines));
   return rows;

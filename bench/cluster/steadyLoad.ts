@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { build } from 'hdr-histogram-js';
 import { Connection } from '../commands/connection.js';
-import type { Defer } from '../commands/load.js';
+import type { Defer } from '../lib/cleanup.js';
 
 const CONNECTIONS = 100;
 

@@ -1,7 +1,8 @@
 /** The strong keyspace beside etcd, and how long its writes stop when a leader is killed. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { slotOf } from '../../src/base/slot.js';
-import { median, medianRatio, type Row } from '../lib/report.js';
+import { withCleanup } from '../lib/cleanup.js';
+import { median, medianRatio, type Row, UNMEASURED } from '../lib/report.js';
 import { type Benchmark, cpuUsOf, type Flags, type Print } from './benchmark.js';
 import {
   alternate,
@@ -9,13 +10,13 @@ import {
   medianUsOf,
   NODES,
   preload,
+  startDurableCluster,
   strongContender,
   tableOf,
   VALUE,
   WORKLOADS,
-  withDurableCluster,
 } from './callers.js';
-import { findEtcd, withEtcd } from './etcd.js';
+import { findEtcd, startEtcd } from './etcd.js';
 
 const COMPARISONS = [
   { title: 'CPU of a write', workload: WORKLOADS.write, metric: cpuUsOf },
@@ -57,12 +58,13 @@ function oneKeyPerShard(): string[] {
 
 /** Kills a node of a new cluster, and returns the milliseconds until every shard has written. */
 function measureFailover(victim: number): Promise<number> {
-  return withDurableCluster(async (cluster) => {
+  return withCleanup(async (defer) => {
+    const cluster = await startDurableCluster(defer);
     const { strong } = cluster.connect();
     const keys = oneKeyPerShard();
     await Promise.all(keys.map((key) => strong.set(key, VALUE)));
     const killedMs = performance.now();
-    await cluster.servers[victim]?.stop('SIGKILL');
+    await cluster.kill(victim);
     const writeOnce = async (key: string): Promise<void> => {
       while (!(await strong.set(key, VALUE).catch(() => false))) {
         if (performance.now() - killedMs > FAILOVER_TIMEOUT_MS)
@@ -84,29 +86,19 @@ export const benchFailover: Benchmark = async ({ rounds }, print) => {
   const [times, medianMs] = [timesMs.map(Math.round).join(', '), median(timesMs)];
   print(`ms until all shards write after kill -9: ${times}`);
   print(`median ${Math.round(medianMs)}, slowest ${Math.round(slowestMs)}`);
-  const row = {
-    system: 'orlop',
-    scenario: 'failover of all shards',
-    opsPerSecond: 0,
-    p50Us: medianMs * 1000,
-    p99Us: slowestMs * 1000,
-    p999Us: null,
-    cpuUsPerOp: null,
-    driverCpu: null,
-  };
-  return [row];
+  const micros = { p50Us: medianMs * 1000, p99Us: slowestMs * 1000 };
+  return [{ ...UNMEASURED, system: 'orlop', scenario: 'failover of all shards', ...micros }];
 };
 
-export const benchBesideEtcd: Benchmark = async (flags, print) => {
-  const etcd = await findEtcd(print, flags.etcd);
-  return withDurableCluster((cluster) => {
-    const orlop = strongContender(cluster, 'Orlop');
-    if (etcd === undefined) return compare([orlop], flags, print);
-    return withEtcd(etcd, cluster.directory, (peer) => compare([orlop, peer], flags, print));
+export const benchBesideEtcd: Benchmark = (flags, print) =>
+  withCleanup(async (defer) => {
+    const etcd = await findEtcd(print, flags.etcd);
+    const contenders = [strongContender(await startDurableCluster(defer), 'Orlop')];
+    if (etcd !== undefined) contenders.push(await startEtcd(etcd, defer));
+    return compare(contenders, flags, print);
   });
-};
 
-export const benchStrong: Benchmark = async (flags, print) => [
-  ...(await benchBesideEtcd(flags, print)),
-  ...(await benchFailover(flags, print)),
+export const benchStrong: Benchmark = async (...args) => [
+  ...(await benchBesideEtcd(...args)),
+  ...(await benchFailover(...args)),
 ];

@@ -3,14 +3,15 @@
  * copies of each key, against a Redis primary with two replicas. Each pair waits for a round trip
  * to a replica, so the throughput is compared, and not only the CPU time.
  */
-
-import { Connection, encodeCommands } from '../commands/connection.js';
+import { Connection } from '../commands/connection.js';
 import { VALUE } from '../commands/examples.js';
-import { closedLoop, type Defer, type Load, withCleanup } from '../commands/load.js';
-import { type Deployment, deploy, SETUPS } from '../commands/setups.js';
+import { closedLoop, type Load } from '../commands/load.js';
+import { deploy, type RunningSetup, SETUPS } from '../commands/setups.js';
 import { baselineAt, findPeers, ORLOP } from '../lib/binaries.js';
+import { type Defer, withCleanup } from '../lib/cleanup.js';
 import { cpuSecondsOfAll } from '../lib/cpuComparison.js';
 import { cpuRow, median, medianRatio, type Row, rateText, table, usText } from '../lib/report.js';
+import { encodeCommands } from '../lib/respCalls.js';
 import { isSelected, type Settings } from '../lib/settings.js';
 
 const CONNECTIONS = [20, 1];
@@ -20,7 +21,7 @@ const WAIT = encodeCommands([['WAIT', '1', '5000']]);
 const WARM_UP_MS = 8000;
 
 /** An operation is a `SET`, and after its reply a `WAIT`. */
-async function openLoad(target: Deployment, connections: number, defer: Defer): Promise<Load> {
+async function openLoad(target: RunningSetup, connections: number, defer: Defer): Promise<Load> {
   const callers: (() => Promise<void>)[] = [];
   const sets = Array.from({ length: KEYS }, (_, n) =>
     encodeCommands([['SET', `string:${n}`, VALUE]]),
@@ -39,7 +40,7 @@ async function openLoad(target: Deployment, connections: number, defer: Defer): 
 }
 
 async function compare(
-  deployments: readonly Deployment[],
+  deployments: readonly RunningSetup[],
   connections: number,
   { rounds, measuredMs }: Settings,
   defer: Defer,
@@ -66,29 +67,25 @@ export async function benchWait(settings: Settings): Promise<Row[]> {
   if (redis === undefined) return [];
   const rows: Row[] = [];
   const lines: string[][] = [];
-  await withCleanup(async (deferStop) => {
-    const deployments: Deployment[] = [];
-    for (const binary of [ORLOP, ...settings.baseline.map(baselineAt), redis])
-      deployments.push(await deploy(binary, SETUPS.forwarding, deferStop));
-    for (const connections of CONNECTIONS) {
-      const name = connections === 1 ? 'one connection' : `${connections} connections`;
-      if (!isSelected(settings, name)) continue;
-      const sides = await withCleanup((defer) =>
-        compare(deployments, connections, settings, defer),
-      );
-      for (const { binary, rates, cpuNs } of sides) {
-        const row = cpuRow(binary.id, `wait ${name}`, median(cpuNs));
-        rows.push({ ...row, server: binary.name, opsPerSecond: median(rates) });
-        const ratio = medianRatio(rates, sides.at(-1)?.rates ?? []).toFixed(2);
-        lines.push([
-          `${name}, ${binary.name}`,
-          rateText(median(rates)),
-          usText(row.cpuUsPerOp),
-          ratio,
-        ]);
-      }
+  const deployments: RunningSetup[] = [];
+  for (const binary of [ORLOP, ...settings.baseline.map(baselineAt), redis])
+    deployments.push(await deploy(binary, SETUPS.forwarding, settings.defer));
+  for (const connections of CONNECTIONS) {
+    const name = connections === 1 ? 'one connection' : `${connections} connections`;
+    if (!isSelected(settings, name)) continue;
+    const sides = await withCleanup((defer) => compare(deployments, connections, settings, defer));
+    for (const { binary, rates, cpuNs } of sides) {
+      const row = cpuRow(binary.id, `wait ${name}`, median(cpuNs));
+      rows.push({ ...row, server: binary.name, opsPerSecond: median(rates) });
+      const ratio = medianRatio(rates, sides.at(-1)?.rates ?? []).toFixed(2);
+      lines.push([
+        `${name}, ${binary.name}`,
+        rateText(median(rates)),
+        usText(row.cpuUsPerOp),
+        ratio,
+      ]);
     }
-  });
+  }
   settings.print(
     table(['SET and WAIT 1', 'pairs', 'server CPU µs', `rate ÷ ${redis.name}`], lines),
   );

@@ -1,7 +1,6 @@
 /** A RESP2 connection for load: it sends encoded requests, and only counts the replies. */
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
-import type { Words } from './examples.js';
 
 const [LF, BLOB, ARRAY, MINUS, ZERO, INTEGER] = [0x0a, 0x24, 0x2a, 0x2d, 0x30, 0x3a];
 const CRLF_BYTES = 2;
@@ -9,16 +8,6 @@ const NOTHING = Buffer.alloc(0);
 const SILENCE_TIMEOUT_MS = 60_000;
 /** Each read is consumed before the next, so all connections share it. */
 const READ_BUFFER = Buffer.allocUnsafe(1024 * 1024);
-
-/** The words must be ASCII. */
-export function encodeCommands(commands: readonly Words[]): Buffer {
-  let text = '';
-  for (const words of commands) {
-    text += `*${words.length}\r\n`;
-    for (const word of words) text += `$${word.length}\r\n${word}\r\n`;
-  }
-  return Buffer.from(text, 'latin1');
-}
 
 /** Counts the replies in a stream that may be cut anywhere. */
 export class ReplyCounter {

@@ -3,8 +3,9 @@ import { RedisStore } from 'connect-redis';
 import { Cookie } from 'express-session';
 import { RateLimiterRedis } from 'rate-limiter-flexible';
 import { createClient } from 'redis';
+import type { Defer } from '../lib/cleanup.js';
 import { VALUE } from './examples.js';
-import { closedLoop, DEFAULT_SHAPE, type Defer, type Target, type Workload } from './load.js';
+import { closedLoop, DEFAULT_SHAPE, type Target, type Workload } from './load.js';
 
 /** Long enough that no key expires during the benchmark. */
 const TTL_SECONDS = 3600;

@@ -1,13 +1,13 @@
 /** Turns a cycle of commands into load on a server. */
 import { seededRandom } from '../../src/base/random.js';
 import type { Binary } from '../lib/binaries.js';
-import { Connection, encodeCommands } from './connection.js';
+import type { Defer } from '../lib/cleanup.js';
+import { encodeCommands } from '../lib/respCalls.js';
+import { Connection } from './connection.js';
 import { type Cycle, createFixtures, expand, fixturesOf, type Words } from './examples.js';
 
 /** Generates load for about `ms`, and resolves with the number of operations. */
 export type Load = (ms: number) => Promise<number>;
-/** Registers a step of cleaning up. The steps run in reverse order. */
-export type Defer = (undo: () => unknown) => void;
 
 /** The server under load. */
 export interface Target {
@@ -36,16 +36,6 @@ export const DEFAULT_SHAPE: Shape = { connections: 20, depth: 16, keys: 10_000, 
 const KEYS_PER_FIXTURE_BATCH = 100;
 /** Every server gets the same requests. */
 const SEED = 1;
-
-export async function withCleanup<T>(use: (defer: Defer) => Promise<T>): Promise<T> {
-  const steps: (() => unknown)[] = [];
-  try {
-    return await use((undo) => steps.unshift(undo));
-  } finally {
-    // A step that fails must neither skip the others nor hide the reason of a failed run.
-    for (const undo of steps) await Promise.resolve().then(undo).catch(console.error);
-  }
-}
 
 const idOf = ({ isCluster }: Target, n: number): string => (isCluster ? `{${n}}` : `${n}`);
 

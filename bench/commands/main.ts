@@ -13,6 +13,7 @@ import {
   type PeerFlags,
   withPeerOptions,
 } from '../lib/binaries.js';
+import { type Defer, withCleanup } from '../lib/cleanup.js';
 import {
   createPrinter,
   positiveInteger,
@@ -22,8 +23,7 @@ import {
 } from '../lib/commandLine.js';
 import { type Compared, CpuComparison, type Side } from '../lib/cpuComparison.js';
 import { cpuRow, geometricMean, type Row, rowsJson, writeReport } from '../lib/report.js';
-import { type Defer, withCleanup } from './load.js';
-import { type Deployment, deploy, SETUPS, type Setup } from './setups.js';
+import { deploy, type RunningSetup, SETUPS, type Setup } from './setups.js';
 import { allWorkloads, type NamedWorkload } from './workloads.js';
 
 const BENCH = 'commands';
@@ -81,7 +81,7 @@ function selectedWorkloads(setup: Setup, { all, only, keys }: Flags): NamedWorkl
 
 async function sideOf(
   { name, workload }: NamedWorkload,
-  deployment: Deployment,
+  deployment: RunningSetup,
   setup: Setup,
   defer: Defer,
 ): Promise<Side> {
@@ -120,7 +120,7 @@ async function measure(setup: Setup, binaries: Binary[], flags: Flags, print: Pr
   const comparison = new CpuComparison(BENCH, { rounds: flags.rounds, measuredMs });
   const examples: Compared[] = [];
   await withCleanup(async (deferStop) => {
-    const deployments: Deployment[] = [];
+    const deployments: RunningSetup[] = [];
     for (const binary of binaries) deployments.push(await deploy(binary, setup, deferStop));
     for (const row of workloads) {
       const compared = await withCleanup(async (defer) => {

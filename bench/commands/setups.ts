@@ -1,25 +1,19 @@
 /** The configurations in which commands are measured. */
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import { startServers } from '../cluster/localCluster.js';
 import type { Binary } from '../lib/binaries.js';
+import { type Defer, temporaryDirectory, withCleanup } from '../lib/cleanup.js';
 import { MIN_WARM_UP_MS } from '../lib/cpuComparison.js';
+import { NODE_MEMORY_MB } from '../lib/deployment/deployment.js';
+import { OrlopCluster } from '../lib/deployment/orlop.js';
+import { RedisReplicas } from '../lib/deployment/redis.js';
 import { startRespServer } from '../lib/respServer.js';
-import { type DataOptions, freePort, Server } from '../lib/servers.js';
 import { parseExample } from './examples.js';
-import { openClient } from './libraries.js';
-import { cycleWorkload, type Defer, type Target, withCleanup } from './load.js';
+import { cycleWorkload, type Target } from './load.js';
 import { largeValues } from './workloads.js';
 
-/** As much as a node of `startServers` has. */
-const MEMORY_MB = 256;
 /** Large, since each write takes milliseconds at level `quorum`. */
 const FILL_KIB = 60;
-const FILL_WRITES = (1.25 * MEMORY_MB * 1024) / FILL_KIB;
+const FILL_WRITES = (1.25 * NODE_MEMORY_MB * 1024) / FILL_KIB;
 
-const NODES = 3;
-const SYNC_TIMEOUT_MS = 30_000;
 const CLUSTER_KEY = ['--cluster-key', Buffer.alloc(32, 'bench').toString('base64')];
 
 export interface Setup {
@@ -30,6 +24,8 @@ export interface Setup {
   readonly hasLog?: boolean;
   /** The I/O threads of a single node; 1 by default. */
   readonly threads?: number;
+  /** The memory of a single node in MiB; by default that of a cluster's node. */
+  readonly memoryMb?: number;
   /**
    * Three nodes with three copies of each key, with all load on the plain Redis port of one; or a
    * Redis primary with two replicas.
@@ -55,56 +51,31 @@ export const SETUPS = {
   },
 } as const satisfies Record<string, Setup>;
 
-export interface Deployment extends Target {
+export interface RunningSetup extends Target {
   readonly binary: Binary;
   readonly pids: readonly number[];
 }
 
-export function temporaryLog(defer: Defer): DataOptions {
-  const directory = mkdtempSync(join(tmpdir(), 'orlop-bench-'));
-  defer(() => rmSync(directory, { recursive: true, force: true }));
-  return { directory, fsync: 'everysec' };
-}
-
-/** Resolves to the primary's port, and the process ids of all three. */
-export async function startReplicatedRedis({ path }: Binary, hasLog: boolean, defer: Defer) {
-  const start = async (...redisFlags: string[]): Promise<Server> => {
-    // A replica saves the primary's snapshot even without a log.
-    const data = { ...temporaryLog(defer), kind: hasLog ? 'log' : 'snapshot' } as const;
-    const server = await Server.start('redis', { path, threads: 1, data, redisFlags });
-    defer(() => server.stop('SIGKILL'));
-    return server;
-  };
-  const { port, pid } = await start('--repl-diskless-sync-delay', '0');
-  const pids = [pid];
-  while (pids.length < NODES) pids.push((await start('--replicaof', '127.0.0.1', `${port}`)).pid);
-  await withCleanup(async (deferClose) => {
-    const client = await openClient({ port, isCluster: false }, deferClose);
-    await client.set('probe', '1');
-    if ((await client.wait(NODES - 1, SYNC_TIMEOUT_MS)) < NODES - 1)
-      throw new Error('the replicas of Redis have not connected');
-  });
-  return { port, pids };
-}
-
-export async function start(binary: Binary, setup: Setup, defer: Defer): Promise<Deployment> {
-  const { flags = [], hasLog = false, threads = 1, isCluster = false } = setup;
-  if (isCluster && binary.system === 'redis')
-    return { binary, isCluster, ...(await startReplicatedRedis(binary, hasLog, defer)) };
+export async function start(binary: Binary, setup: Setup, defer: Defer): Promise<RunningSetup> {
+  const {
+    flags = [],
+    hasLog = false,
+    threads = 1,
+    isCluster = false,
+    memoryMb = NODE_MEMORY_MB,
+  } = setup;
   if (isCluster) {
-    const port = await freePort();
-    const servers = await startServers(NODES, (n) => ({
-      path: binary.path,
-      data: hasLog ? temporaryLog(defer) : undefined,
-      flags: n === 0 ? [...flags, '--resp-port', `${port}`] : flags,
-    }));
-    defer(() => Promise.all(servers.map((server) => server.stop('SIGKILL'))));
-    return { binary, port, isCluster, pids: servers.map(({ pid }) => pid) };
+    const cluster =
+      binary.system === 'redis'
+        ? new RedisReplicas(binary, { hasLog }, defer)
+        : new OrlopCluster(binary, { hasLog, flags, resp: 'first' }, defer);
+    await cluster.start();
+    return { binary, port: cluster.respPort(0), isCluster, pids: cluster.pids };
   }
-  const data = hasLog ? temporaryLog(defer) : undefined;
-  const options = { threads, memoryMb: MEMORY_MB, flags, data };
-  const { server, port } = await startRespServer(binary, options);
-  defer(() => server.stop('SIGKILL'));
+  const data = hasLog
+    ? { directory: temporaryDirectory(defer), fsync: 'everysec' as const }
+    : undefined;
+  const { server, port } = await startRespServer(binary, { threads, memoryMb, flags, data }, defer);
   return { binary, port, isCluster, pids: [server.pid] };
 }
 
@@ -112,7 +83,7 @@ export async function start(binary: Binary, setup: Setup, defer: Defer): Promise
  * Starts the servers and warms them up. Orlop appends every write, so it touches all of its memory
  * before it reuses any. Until then, the kernel's page faults would be part of each write's cost.
  */
-export async function deploy(binary: Binary, setup: Setup, defer: Defer): Promise<Deployment> {
+export async function deploy(binary: Binary, setup: Setup, defer: Defer): Promise<RunningSetup> {
   const deployment = await start(binary, setup, defer);
   await withCleanup(async (deferFill) => {
     const shape = { ...largeValues(FILL_KIB), connections: 4 };

@@ -1,8 +1,8 @@
 /** The rows of the benchmark: every data command, and then other sizes, depths and uses. */
-
 import { ignore } from '../../src/base/ignore.js';
 import { KEYSPACE_COMMANDS } from '../../src/redis/engine/commandTable.js';
-import { Connection, encodeCommands } from './connection.js';
+import { encodeCommands } from '../lib/respCalls.js';
+import { Connection } from './connection.js';
 import { parseExample, TEN_STRINGS, VALUE } from './examples.js';
 import { type Client, limitedRequest, openClient, sessionRequest } from './libraries.js';
 import {

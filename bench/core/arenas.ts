@@ -5,7 +5,7 @@
 import { Store } from '../../src/store/store.js';
 import { encodePool, type Pool } from '../lib/driver/pool.js';
 import { orlopEncoder } from '../lib/orlopRequests.js';
-import { median, type Row, table } from '../lib/report.js';
+import { median, type Row, table, UNMEASURED } from '../lib/report.js';
 import { generateRequests, sequentialWrites } from '../lib/requestSequence.js';
 import type { Settings } from '../lib/settings.js';
 import { Job } from './job.js';
@@ -99,14 +99,11 @@ function rateOf(job: Job, perFrame: number): Rate {
 
 function rowsOf({ workload, perFrame, rates }: Measured): Row[] {
   return rates.map((rounds, index) => ({
+    ...UNMEASURED,
     system: 'orlop',
     scenario: `arenas ${workload.name}, frames of ${perFrame}, ${index + 1} arenas`,
     opsPerSecond: median(rounds.map(({ perSecond }) => perSecond)),
-    p50Us: null,
-    p99Us: null,
-    p999Us: null,
     cpuUsPerOp: median(rounds.map(({ cpuNs }) => cpuNs)) / 1000,
-    driverCpu: null,
   }));
 }
 

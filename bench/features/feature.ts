@@ -3,7 +3,7 @@ import type { Etcd3 } from 'etcd3';
 import type { LRUCache } from 'lru-cache';
 import type { Client } from '../../src/client/index.js';
 import type { Cache } from '../../src/embedded/index.js';
-import type { Defer } from '../commands/load.js';
+import type { Defer } from '../lib/cleanup.js';
 import type { Bento, CacheManager } from './libraries.js';
 import type { Redis } from './redisClients.js';
 

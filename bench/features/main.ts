@@ -1,8 +1,8 @@
 /** `npm run bench -- features`: every method and adapter, beside its counterpart elsewhere. */
 import { Command } from 'commander';
 import { messageOf } from '../../src/base/errors.js';
-import { withCleanup } from '../commands/load.js';
 import { findPeers, type PeerFlags, withPeerOptions } from '../lib/binaries.js';
+import { withCleanup } from '../lib/cleanup.js';
 import {
   createPrinter,
   oneOf,
@@ -17,7 +17,7 @@ import { installLibraries } from './libraries.js';
 import { Application, measureRow, type Timing } from './measure.js';
 import { type Result, rowsOf, summaryOf, tableOf } from './report.js';
 import { FEATURES } from './rows/all.js';
-import { type Deployment, type Environment, SETUPS, type SetupName } from './setups.js';
+import { type Endpoints, type Environment, SETUPS, type SetupName } from './setups.js';
 import { SIDES, type SideName } from './sides.js';
 
 interface Flags extends PeerFlags {
@@ -59,30 +59,29 @@ function commandLine(): Command {
 }
 
 async function runSetup(setup: SetupName, flags: Flags, environment: Environment) {
-  const { has, run, title } = SETUPS[setup];
+  const { has, start, title } = SETUPS[setup];
   const features = FEATURES.filter((row) => has(row) && (flags.only?.test(row.name) ?? true));
   const results: Result[] = [];
   if (features.length === 0) return results;
   const timing = { rounds: flags.rounds, sliceMs: flags.seconds * 1000 };
-  await run(environment, (deployments) =>
-    withCleanup(async (defer) => {
-      const applications: Application[] = [];
-      for (const [side, servers] of Object.entries(deployments) as [SideName, Deployment][]) {
-        if (!environment.isWanted(side)) continue;
-        const application = await Application.start(side, servers, flags.profile);
-        defer(() => application.stop());
-        applications.push(application);
-      }
-      const measure = (feature: Feature, timing: Timing) =>
-        measureRow(feature, applications, timing).catch((cause: unknown) => {
-          throw new Error(`${title}, ${feature.name}, ${messageOf(cause)}`, { cause });
-        });
-      const warmUp = FEATURES.filter((row) => !flags.profile && WARM_UP.includes(row.name));
-      for (const feature of warmUp.filter(has)) await measure(feature, WARM_UP_TIMING);
-      for (const feature of features)
-        results.push({ setup, feature, figures: await measure(feature, timing) });
-    }),
-  );
+  await withCleanup(async (defer) => {
+    const deployments = await start(environment, defer);
+    const applications: Application[] = [];
+    for (const [side, servers] of Object.entries(deployments) as [SideName, Endpoints][]) {
+      if (!environment.isWanted(side)) continue;
+      const application = await Application.start(side, servers, flags.profile);
+      defer(() => application.stop());
+      applications.push(application);
+    }
+    const measure = (feature: Feature, timing: Timing) =>
+      measureRow(feature, applications, timing).catch((cause: unknown) => {
+        throw new Error(`${title}, ${feature.name}, ${messageOf(cause)}`, { cause });
+      });
+    const warmUp = FEATURES.filter((row) => !flags.profile && WARM_UP.includes(row.name));
+    for (const feature of warmUp.filter(has)) await measure(feature, WARM_UP_TIMING);
+    for (const feature of features)
+      results.push({ setup, feature, figures: await measure(feature, timing) });
+  });
   environment.print(`\n${title}\n${tableOf(results)}`);
   return results;
 }

@@ -6,7 +6,7 @@ import { threadUsageOf } from '../lib/processCpu.js';
 import { median } from '../lib/report.js';
 import type { Order, Reply, Slice } from './application.js';
 import type { Feature } from './feature.js';
-import type { Deployment } from './setups.js';
+import type { Endpoints } from './setups.js';
 import { SIDES, type SideName } from './sides.js';
 
 export const CALLERS = 64;
@@ -50,7 +50,7 @@ export class Application {
   }
 
   /** With `profiles`, the process leaves a CPU profile in that directory. */
-  static async start(side: SideName, { urls, pids }: Deployment, profiles?: string) {
+  static async start(side: SideName, { urls, pids }: Endpoints, profiles?: string) {
     const profile = [`--cpu-prof-dir=${profiles}`, `--cpu-prof-name=${side}.cpuprofile`];
     const application = new Application(side, pids, profiles ? ['--cpu-prof', ...profile] : []);
     await application.ask({ type: 'open', side, urls });

@@ -1,21 +1,22 @@
 /** The servers that the rows run against. One setup runs at a time. */
-import { findEtcd, withEtcd } from '../cluster/etcd.js';
-import { startServers } from '../cluster/localCluster.js';
-import { startRedisCluster } from '../cluster/redisCluster.js';
-import { type Defer, withCleanup } from '../commands/load.js';
-import { startReplicatedRedis, temporaryLog } from '../commands/setups.js';
-import type { Binary } from '../lib/binaries.js';
+import { findEtcd, startEtcd } from '../cluster/etcd.js';
+import { type Binary, ORLOP } from '../lib/binaries.js';
+import type { Defer } from '../lib/cleanup.js';
+import { NODE_MEMORY_MB } from '../lib/deployment/deployment.js';
+import { OrlopCluster } from '../lib/deployment/orlop.js';
+import { RedisCluster, RedisReplicas } from '../lib/deployment/redis.js';
+import type { ServerProcess } from '../lib/serverProcess.js';
 import { Server } from '../lib/servers.js';
 import type { Feature } from './feature.js';
 import type { SideName } from './sides.js';
 
 /** The servers of one side. */
-export interface Deployment {
+export interface Endpoints {
   readonly urls: readonly string[];
   readonly pids: readonly number[];
 }
 
-export type Deployments = Partial<Record<SideName, Deployment>>;
+export type Deployments = Partial<Record<SideName, Endpoints>>;
 
 export interface Environment {
   readonly redis: Binary;
@@ -27,38 +28,34 @@ export interface Environment {
 interface Setup {
   readonly title: string;
   has(feature: Feature): boolean;
-  run(environment: Environment, use: (deployments: Deployments) => Promise<void>): Promise<void>;
+  start(environment: Environment, defer: Defer): Promise<Deployments>;
 }
 
-const NODES = 3;
-const MEMORY_MB = 256;
 const ON_REDIS = ['ioredis', 'node-redis', 'BentoCache', 'cache-manager'] as const;
 
-function deploymentOf(scheme: string, servers: readonly Server[], defer: Defer): Deployment {
-  defer(() => Promise.all(servers.map((server) => server.stop('SIGKILL'))));
-  const urls = servers.map(({ port }) => `${scheme}://127.0.0.1:${port}`);
-  return { urls, pids: servers.map(({ pid }) => pid) };
-}
-
-const onRedis = (deployment: Deployment): Deployments =>
+const onRedis = (deployment: Endpoints): Deployments =>
   Object.fromEntries(ON_REDIS.map((side) => [side, deployment]));
 
+const endpointOf = (
+  scheme: string,
+  { port }: ServerProcess,
+  pids: readonly number[],
+): Endpoints => ({ urls: [`${scheme}://127.0.0.1:${port}`], pids });
+
 const threeNodes =
-  (...flags: string[]): Setup['run'] =>
-  ({ redis, isWanted }, use) =>
-    withCleanup(async (defer) => {
-      const [nodes, replicated, cluster] = await Promise.all([
-        startServers(NODES, () => ({ flags })),
-        ON_REDIS.some(isWanted) && startReplicatedRedis(redis, false, defer),
-        isWanted('redis-cluster') && startRedisCluster(redis, defer),
-      ]);
-      await use({
-        orlop: deploymentOf('ws', nodes, defer),
-        ...(replicated &&
-          onRedis({ urls: [`redis://127.0.0.1:${replicated.port}`], pids: replicated.pids })),
-        ...(cluster && { 'redis-cluster': deploymentOf('redis', cluster, defer) }),
-      });
-    });
+  (...flags: string[]): Setup['start'] =>
+  async ({ redis, isWanted }, defer) => {
+    const [orlop, replicated, cluster] = await Promise.all([
+      new OrlopCluster(ORLOP, { flags }, defer).start(),
+      ON_REDIS.some(isWanted) && new RedisReplicas(redis, {}, defer).start(),
+      isWanted('redis-cluster') && new RedisCluster(redis, {}, defer).start(),
+    ]);
+    return {
+      orlop,
+      ...(replicated && onRedis(endpointOf('redis', replicated.at(0), replicated.pids))),
+      ...(cluster && { 'redis-cluster': cluster }),
+    };
+  };
 
 const isForAnyCluster = ({ orlop, group }: Feature): boolean => !!orlop && group !== 'siblings';
 
@@ -66,38 +63,34 @@ export const SETUPS = {
   one: {
     title: 'one node',
     has: isForAnyCluster,
-    run: ({ redis }, use) =>
-      withCleanup(async (defer) => {
-        const node = await Server.start('orlop', { threads: 1, memoryMb: MEMORY_MB });
-        const orlop = deploymentOf('ws', [node], defer);
-        const peer = await Server.start('redis', { threads: 1, path: redis.path });
-        await use({ orlop, ...onRedis(deploymentOf('redis', [peer], defer)) });
-      }),
+    async start({ redis }, defer) {
+      const node = await Server.start('orlop', { threads: 1, memoryMb: NODE_MEMORY_MB }, defer);
+      const peer = await Server.start('redis', { threads: 1, path: redis.path }, defer);
+      const orlop = endpointOf('ws', node, [node.pid]);
+      return { orlop, ...onRedis(endpointOf('redis', peer, [peer.pid])) };
+    },
   },
-  three: { title: 'three nodes', has: isForAnyCluster, run: threeNodes() },
+  three: { title: 'three nodes', has: isForAnyCluster, start: threeNodes() },
   'multi-master': {
     title: 'three nodes, multi-master',
     has: ({ group }) => group === 'siblings',
-    run: threeNodes('--strategy', 'multi-master'),
+    start: threeNodes('--strategy', 'multi-master'),
   },
   durable: {
     title: 'three nodes that sync each strong write',
     has: ({ etcd }) => etcd !== undefined,
-    run: (environment, use) =>
-      withCleanup(async (defer) => {
-        const nodes = await startServers(NODES, () => ({ data: temporaryLog(defer) }));
-        const orlop = deploymentOf('ws', nodes, defer);
-        const etcd = await findEtcd(environment.print, environment.etcd);
-        if (etcd === undefined) return use({ orlop });
-        return withEtcd(etcd, temporaryLog(defer).directory, ({ pids }, leaderUrl) =>
-          use({ orlop, etcd: { urls: [leaderUrl], pids } }),
-        );
-      }),
+    async start(environment, defer) {
+      const orlop = await new OrlopCluster(ORLOP, { hasLog: true }, defer).start();
+      const etcd = await findEtcd(environment.print, environment.etcd);
+      if (etcd === undefined) return { orlop };
+      const { pids, leaderUrl } = await startEtcd(etcd, defer);
+      return { orlop, etcd: { urls: [leaderUrl], pids } };
+    },
   },
   process: {
     title: 'in the process',
     has: ({ embedded }) => embedded !== undefined,
-    run: (_, use) => use({ embedded: { urls: [], pids: [] }, 'lru-cache': { urls: [], pids: [] } }),
+    start: async () => ({ embedded: { urls: [], pids: [] }, 'lru-cache': { urls: [], pids: [] } }),
   },
 } as const satisfies Record<string, Setup>;
 

@@ -3,7 +3,7 @@ import { LRUCache } from 'lru-cache';
 import { ignore } from '../../src/base/ignore.js';
 import { connect } from '../../src/client/index.js';
 import { createCache } from '../../src/embedded/index.js';
-import type { Defer } from '../commands/load.js';
+import type { Defer } from '../lib/cleanup.js';
 import { type Clients, type Feature, type Job, KEYS, SMALL, type Starts } from './feature.js';
 import { loadLibraries } from './libraries.js';
 import { flush, openIoredis, openNodeRedis } from './redisClients.js';

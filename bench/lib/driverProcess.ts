@@ -2,6 +2,7 @@
 import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
 import { fileURLToPath } from 'node:url';
+import type { Defer } from './cleanup.js';
 import type {
   ChurnCommand,
   Command,
@@ -21,9 +22,10 @@ export class DriverProcess {
     this.#child = fork(ENTRY, [], { stdio: ['ignore', 'inherit', 'inherit', 'ipc'] });
   }
 
-  /** Starts a driver and connects it to the server. */
-  static async open(command: Omit<OpenCommand, 'kind'>): Promise<DriverProcess> {
+  /** Starts a driver and connects it to the server. With `defer`, it is closed in the cleanup. */
+  static async open(command: Omit<OpenCommand, 'kind'>, defer?: Defer): Promise<DriverProcess> {
     const driver = new DriverProcess();
+    defer?.(() => driver.close());
     await driver.#request({ kind: 'open', ...command });
     return driver;
   }

@@ -25,6 +25,16 @@ export interface Row {
   readonly bytes?: number;
 }
 
+/** The figures of a row that has measured nothing. A row overrides those that it has. */
+export const UNMEASURED = {
+  opsPerSecond: 0,
+  p50Us: null,
+  p99Us: null,
+  p999Us: null,
+  cpuUsPerOp: null,
+  driverCpu: null,
+} as const;
+
 /** The directory for local results. */
 export function resultsDirectory(): string {
   return packageFile('bench', 'results');
@@ -87,16 +97,7 @@ export function metricCells(row: Row): string[] {
 
 /** A row for a result measured only in CPU time, at `ns` nanoseconds per operation. */
 export function cpuRow(system: string, scenario: string, ns: number): Row {
-  return {
-    system,
-    scenario,
-    opsPerSecond: 1e9 / ns,
-    p50Us: null,
-    p99Us: null,
-    p999Us: null,
-    cpuUsPerOp: ns / 1000,
-    driverCpu: null,
-  };
+  return { ...UNMEASURED, system, scenario, opsPerSecond: 1e9 / ns, cpuUsPerOp: ns / 1000 };
 }
 
 /** Formats a terminal table. All columns but the first are right-aligned. */

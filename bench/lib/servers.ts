@@ -1,13 +1,12 @@
 /** Starts and stops the servers under test, and defines their configuration. */
-import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer } from 'node:net';
-import { setTimeout as sleep } from 'node:timers/promises';
+import type { Defer } from './cleanup.js';
 import type { System } from './driver/messages.js';
+import { call } from './respCalls.js';
 import { ORLOP_MAIN } from './runMetadata.js';
+import { type CommandLine, ServerProcess } from './serverProcess.js';
 
-const START_TIMEOUT_MS = 10_000;
-const STOP_TIMEOUT_MS = 60_000;
 /** The default memory limit in MiB. */
 export const MEMORY_MB = 1024;
 /** memcached's default. */
@@ -71,8 +70,6 @@ function redisPort(port: number, tls: TlsFiles | undefined): string[] {
   return ['--port', '0', '--tls-port', String(port), '--tls-auth-clients', 'no', ...files];
 }
 
-type CommandLine = readonly [program: string, ...args: string[]];
-
 function commandLine(system: System, port: number, options: ServerOptions): CommandLine {
   const { path, data, tls, memoryMb = MEMORY_MB, hashPower = HASH_POWER } = options;
   const threads = String(options.threads);
@@ -125,111 +122,34 @@ export function accepts(port: number): Promise<boolean> {
   });
 }
 
-/** Whether Redis responds to PING, which it does only after loading its data. */
-function respondsToPing(port: number): Promise<boolean> {
-  return new Promise((resolve) => {
-    const socket = connect(port, '127.0.0.1', () => socket.write('PING\r\n'));
-    socket.once('data', (data) => {
-      resolve(data.toString().startsWith('+PONG'));
-      socket.destroy();
-    });
-    socket.once('error', () => resolve(false));
-    socket.once('close', () => resolve(false));
-  });
-}
-
 async function isReady(system: System, port: number, hasTls: boolean): Promise<boolean> {
   // These have no data to load, so they serve as soon as they listen.
   if (hasTls) return accepts(port);
-  if (system === 'redis') return respondsToPing(port);
+  // Redis responds to PING only after loading its data.
+  if (system === 'redis') return (await call(port, 'PING')) === 'PONG';
   if (system !== 'orlop') return accepts(port);
-  try {
-    return (await fetch(`http://127.0.0.1:${port}/readyz`)).ok;
-  } catch {
-    return false;
+  return (await fetch(`http://127.0.0.1:${port}/readyz`)).ok;
+}
+
+/** Orlop, Redis, Valkey or memcached, on a local port. */
+export class Server extends ServerProcess {
+  readonly system: System;
+
+  private constructor(system: System, port: number, options: ServerOptions) {
+    super(commandLine(system, port, options), port, options.env);
+    this.system = system;
+  }
+
+  /** Starts a server and waits until it is ready. With `defer`, it is killed in the cleanup. */
+  static async start(system: System, options: ServerOptions, defer?: Defer): Promise<Server> {
+    const server = new Server(system, options.port ?? (await freePort()), options);
+    defer?.(() => server.stop('SIGKILL'));
+    const hasTls = options.tls !== undefined;
+    return server.waitUntil(() => isReady(system, server.port, hasTls), options.startTimeoutMs);
   }
 }
 
-/** A server process owned by the benchmark. */
-export class Server {
-  readonly system: System;
-  readonly port: number;
-  readonly #child: ChildProcess;
-  #output = '';
-
-  private constructor(system: System, port: number, child: ChildProcess) {
-    this.system = system;
-    this.port = port;
-    this.#child = child;
-    for (const stream of [child.stdout, child.stderr]) {
-      stream?.on('data', (chunk: Buffer) => {
-        this.#output = (this.#output + chunk.toString()).slice(-4000);
-      });
-    }
-    child.on('error', (error) => {
-      this.#output += error.message;
-    });
-  }
-
-  /** Starts a server on a local port and waits until it is ready. */
-  static async start(system: System, options: ServerOptions): Promise<Server> {
-    const port = options.port ?? (await freePort());
-    const [program, ...args] = commandLine(system, port, options);
-    const server = new Server(
-      system,
-      port,
-      spawn(program, args, {
-        env: { ...process.env, ...options.env },
-        stdio: ['ignore', 'pipe', 'pipe'],
-      }),
-    );
-    process.once('exit', server.#kill);
-    await server.#waitUntilReady(
-      options.startTimeoutMs ?? START_TIMEOUT_MS,
-      options.tls !== undefined,
-    );
-    return server;
-  }
-
-  /** The process id, for measuring CPU time. */
-  get pid(): number {
-    if (this.#child.pid === undefined) throw new Error(`${this.system} did not start`);
-    return this.#child.pid;
-  }
-
-  /** Sends `signal` and waits for the exit; sends SIGKILL after a minute. */
-  async stop(signal: NodeJS.Signals = 'SIGTERM'): Promise<void> {
-    process.off('exit', this.#kill);
-    if (this.#hasExited()) return;
-    const exited = once(this.#child, 'exit');
-    this.#child.kill(signal);
-    const killTimer = setTimeout(this.#kill, STOP_TIMEOUT_MS);
-    await exited;
-    clearTimeout(killTimer);
-  }
-
-  /** The end of what the process has printed. */
-  get output(): string {
-    return this.#output;
-  }
-
-  readonly #kill = (): void => {
-    this.#child.kill('SIGKILL');
-  };
-
-  #hasExited(): boolean {
-    const { pid, exitCode, signalCode } = this.#child;
-    return pid === undefined || exitCode !== null || signalCode !== null;
-  }
-
-  async #waitUntilReady(startTimeoutMs: number, hasTls: boolean): Promise<void> {
-    const deadlineMs = performance.now() + startTimeoutMs;
-    while (!(await isReady(this.system, this.port, hasTls))) {
-      if (this.#hasExited() || performance.now() > deadlineMs) {
-        this.#kill();
-        throw new Error(`${this.system} did not start:\n${this.#output}`);
-      }
-      await sleep(20);
-    }
-  }
+/** Reads a document from the HTTP API of an Orlop node. */
+export async function getJson<T>({ port }: { readonly port: number }, path: string): Promise<T> {
+  return (await (await fetch(`http://127.0.0.1:${port}${path}`)).json()) as T;
 }

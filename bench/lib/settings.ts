@@ -1,4 +1,5 @@
 import type { PeerFlags } from './binaries.js';
+import type { Defer } from './cleanup.js';
 
 /** Settings of the benchmarks run by `npm run bench`. */
 export interface Settings extends PeerFlags {
@@ -27,6 +28,8 @@ export interface Settings extends PeerFlags {
   readonly only?: RegExp;
   /** Prints human-readable output. */
   readonly print: (text: string) => void;
+  /** Its steps run when the current benchmark has ended. */
+  readonly defer: Defer;
 }
 
 export function isSelected({ only }: Settings, workload: string): boolean {

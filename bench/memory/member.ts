@@ -4,16 +4,15 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { MIB } from '../../src/base/sizes.js';
-import { startServers } from '../cluster/localCluster.js';
 import { type Binary, baselineAt, ORLOP } from '../lib/binaries.js';
+import { type Defer, withCleanup } from '../lib/cleanup.js';
+import { OrlopCluster } from '../lib/deployment/orlop.js';
 import { DriverProcess } from '../lib/driverProcess.js';
 import { median, table } from '../lib/report.js';
-import { freePort } from '../lib/servers.js';
 import { residentBytesOf } from './readings.js';
 import type { MemberRow } from './rows.js';
 import type { MemorySettings } from './settings.js';
 
-const NODES = 3;
 const MEMORY_MIB = 64;
 const VALUE_BYTES = 20_000;
 /** Three times what fits. */
@@ -24,33 +23,25 @@ const REST_MS = 20_000;
 type Round = Pick<MemberRow, 'loadedMib' | 'restedMib'>;
 
 /** Redis clients all write through one member, which forwards and replicates. */
-async function measure({ path }: Binary): Promise<Round> {
-  const port = await freePort();
-  const servers = await startServers(NODES, (n) => ({
-    path,
-    flags: ['--memory', `${MEMORY_MIB}mb`, ...(n === 0 ? ['--resp-port', `${port}`] : [])],
-  }));
+async function measure(binary: Binary, defer: Defer): Promise<Round> {
+  const cluster = await new OrlopCluster(
+    binary,
+    { memoryMb: MEMORY_MIB, resp: 'first' },
+    defer,
+  ).start();
   const beyondMib = (): number =>
-    Math.round(Math.max(...servers.map(({ pid }) => residentBytesOf(pid))) / MIB) - MEMORY_MIB;
-  try {
-    const target = { system: 'redis', port, pid: servers[0]?.pid ?? 0 } as const;
-    const driver = await DriverProcess.open({
-      ...target,
-      connections: 30,
-      valueBytes: VALUE_BYTES,
-    });
-    try {
-      // A slow machine might not fill the members within the time of a run.
-      for (let writes = 0; writes < 2 * KEYS; ) writes += (await driver.run(LOAD)).operations;
-    } finally {
-      await driver.close();
-    }
-    const loadedMib = beyondMib();
-    await sleep(REST_MS);
-    return { loadedMib, restedMib: beyondMib() };
-  } finally {
-    await Promise.all(servers.map((server) => server.stop('SIGKILL')));
-  }
+    Math.round(Math.max(...cluster.pids.map((pid) => residentBytesOf(pid))) / MIB) - MEMORY_MIB;
+  const target = { system: 'redis', port: cluster.respPort(0), pid: cluster.at(0).pid } as const;
+  const driver = await DriverProcess.open(
+    { ...target, connections: 30, valueBytes: VALUE_BYTES },
+    defer,
+  );
+  // A slow machine might not fill the members within the time of a run.
+  for (let writes = 0; writes < 2 * KEYS; ) writes += (await driver.run(LOAD)).operations;
+  await driver.close();
+  const loadedMib = beyondMib();
+  await sleep(REST_MS);
+  return { loadedMib, restedMib: beyondMib() };
 }
 
 export async function benchMember(settings: MemorySettings): Promise<MemberRow[]> {
@@ -59,7 +50,7 @@ export async function benchMember(settings: MemorySettings): Promise<MemberRow[]
   const series = binaries.map((binary) => ({ binary, results: [] as Round[] }));
   for (let round = 1; round <= rounds; round++) {
     for (const { binary, results } of series) {
-      const result = await measure(binary);
+      const result = await withCleanup((defer) => measure(binary, defer));
       print(`round ${round}, ${binary.name}: ${result.loadedMib}, then ${result.restedMib} MiB`);
       results.push(result);
     }

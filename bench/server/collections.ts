@@ -5,6 +5,7 @@
 import { Redis } from 'ioredis';
 import { seededRandom } from '../../src/base/random.js';
 import { type Binary, findPeers, ORLOP } from '../lib/binaries.js';
+import { type Defer, withCleanup } from '../lib/cleanup.js';
 import { cpuSecondsOfAll, MIN_WARM_UP_MS } from '../lib/cpuComparison.js';
 import { cpuRow, median, type Row, table, usText } from '../lib/report.js';
 import { type RespServer, startRespServer } from '../lib/respServer.js';
@@ -125,9 +126,15 @@ interface Target extends RespServer {
   readonly client: Redis;
 }
 
-async function start(binary: Binary, settings: Settings): Promise<Target> {
-  const started = await startRespServer(binary, { ...settings, flags: ['--max-value', '8mb'] });
-  return { ...started, client: new Redis(started.port, '127.0.0.1', { protocol: 2 }) };
+async function start(binary: Binary, settings: Settings, defer: Defer): Promise<Target> {
+  const started = await startRespServer(
+    binary,
+    { ...settings, flags: ['--max-value', '8mb'] },
+    defer,
+  );
+  const client = new Redis(started.port, '127.0.0.1', { protocol: 2 });
+  defer(() => client.disconnect());
+  return { ...started, client };
 }
 
 async function fill({ client }: Target, type: CollectionType, size: number): Promise<void> {
@@ -179,11 +186,6 @@ async function compare(
 
 const nameOf = (op: Operation, size: number): string => `${op.name} of ${size}`;
 
-async function stop({ client, server }: Target): Promise<void> {
-  client.disconnect();
-  await server.stop();
-}
-
 /** In Orlop this includes replaced items, which it reclaims only when it needs their memory. */
 async function usedBytes({ client }: Target): Promise<number> {
   const info = await client.info('memory');
@@ -221,28 +223,26 @@ async function measureMemory(
   binary: Binary,
   type: CollectionType,
   settings: Settings,
+  defer: Defer,
 ): Promise<number[]> {
-  const target = await start(binary, settings);
-  try {
-    const emptyBytes = await usedBytes(target);
-    await fill(target, type, MEMORY_SIZE);
-    // Orlop builds its tree at the first command on an element.
-    await measure(target, type.operations[0] as Operation, MEMORY_SIZE, 0);
-    const filledBytes = (await usedBytes(target)) - emptyBytes;
-    await rewrite(target, type);
-    const allBytes = (await usedBytes(target)) - emptyBytes;
-    const bytes = [filledBytes, await heldBytes(target, emptyBytes), allBytes];
-    return bytes.map((total) => total / MEMORY_SIZE);
-  } finally {
-    await stop(target);
-  }
+  const target = await start(binary, settings, defer);
+  const emptyBytes = await usedBytes(target);
+  await fill(target, type, MEMORY_SIZE);
+  // Orlop builds its tree at the first command on an element.
+  await measure(target, type.operations[0] as Operation, MEMORY_SIZE, 0);
+  const filledBytes = (await usedBytes(target)) - emptyBytes;
+  await rewrite(target, type);
+  const allBytes = (await usedBytes(target)) - emptyBytes;
+  const bytes = [filledBytes, await heldBytes(target, emptyBytes), allBytes];
+  return bytes.map((total) => total / MEMORY_SIZE);
 }
 
 async function compareMemory(binaries: readonly Binary[], settings: Settings): Promise<void> {
   const lines: string[][] = [];
   for (const type of TYPES.filter(({ name }) => isSelected(settings, `memory of a ${name}`))) {
     const results: number[][] = [];
-    for (const binary of binaries) results.push(await measureMemory(binary, type, settings));
+    for (const binary of binaries)
+      results.push(await withCleanup((defer) => measureMemory(binary, type, settings, defer)));
     for (const [n, moment] of MEMORY_ROWS.entries()) {
       const bytes = results.map((result) => result[n] as number);
       const [ours = 0, theirs = Number.NaN] = bytes;
@@ -259,8 +259,8 @@ export async function benchCollections(settings: Settings): Promise<Row[]> {
   const targets: Target[] = [];
   const rows: Row[] = [];
   const lines: string[][] = [];
-  try {
-    for (const binary of binaries) targets.push(await start(binary, settings));
+  await withCleanup(async (defer) => {
+    for (const binary of binaries) targets.push(await start(binary, settings, defer));
     for (const type of TYPES) {
       for (const size of SIZES) {
         const operations = type.operations.filter((op) => isSelected(settings, nameOf(op, size)));
@@ -280,9 +280,7 @@ export async function benchCollections(settings: Settings): Promise<Row[]> {
         }
       }
     }
-  } finally {
-    await Promise.all(targets.map(stop));
-  }
+  });
   const names = targets.map(({ binary }) => binary.name);
   settings.print(table(['server CPU µs per command', ...names, 'ratio'], lines));
   await compareMemory(binaries, settings);

@@ -72,36 +72,35 @@ export async function benchImport(settings: Settings): Promise<Row[]> {
   const [redis] = await findPeers(settings, settings.print, ['redis']);
   if (redis === undefined) return [];
   const keys = Math.ceil(settings.keys * SHARE);
-  const source = await Server.start('redis', { path: redis.path, threads: 1, memoryMb: MEMORY_MB });
+  const source = await Server.start(
+    'redis',
+    { path: redis.path, threads: 1, memoryMb: MEMORY_MB },
+    settings.defer,
+  );
   const url = `redis://127.0.0.1:${source.port}`;
   const following = { ...ORLOP, name: 'Orlop with --follow', flags: ['--follow'] };
   const binaries: Build[] = [ORLOP, following, ...settings.baseline.map(baselineAt)];
   const [rows, lines]: [Row[], string[][]] = [[], []];
-  try {
-    for (const [workload, write] of Object.entries(WORKLOADS)) {
-      if (!isSelected(settings, workload)) continue;
-      await fill(url, write, keys);
-      const sides = binaries.map((binary) => ({ binary, costs: [] as Cost[] }));
-      for (let round = 0; round < settings.rounds; round++)
-        for (const { binary, costs } of sides)
-          costs.push(await measure(binary, url, keys, settings));
-      for (const { binary, costs } of sides) {
-        const totalUs = median(totalsOf(costs));
-        const parts = (['importerUs', 'nodeUs'] as const).map((part) =>
-          median(costs.map((cost) => cost[part])),
-        );
-        const ratio = medianRatio(totalsOf(costs), totalsOf(sides.at(-1)?.costs ?? []));
-        lines.push([workload, binary.name, ...[...parts, totalUs].map(usText), ratio.toFixed(2)]);
-        const row = cpuRow(
-          binary.id,
-          ['import', ...(binary.flags ?? []), workload].join(' '),
-          totalUs * 1000,
-        );
-        rows.push({ ...row, server: binary.name });
-      }
+  for (const [workload, write] of Object.entries(WORKLOADS)) {
+    if (!isSelected(settings, workload)) continue;
+    await fill(url, write, keys);
+    const sides = binaries.map((binary) => ({ binary, costs: [] as Cost[] }));
+    for (let round = 0; round < settings.rounds; round++)
+      for (const { binary, costs } of sides) costs.push(await measure(binary, url, keys, settings));
+    for (const { binary, costs } of sides) {
+      const totalUs = median(totalsOf(costs));
+      const parts = (['importerUs', 'nodeUs'] as const).map((part) =>
+        median(costs.map((cost) => cost[part])),
+      );
+      const ratio = medianRatio(totalsOf(costs), totalsOf(sides.at(-1)?.costs ?? []));
+      lines.push([workload, binary.name, ...[...parts, totalUs].map(usText), ratio.toFixed(2)]);
+      const row = cpuRow(
+        binary.id,
+        ['import', ...(binary.flags ?? []), workload].join(' '),
+        totalUs * 1000,
+      );
+      rows.push({ ...row, server: binary.name });
     }
-  } finally {
-    await source.stop();
   }
   const header = ['CPU µs per key', 'build', 'importer', 'node', 'both', '÷ the last'];
   settings.print(table(header, lines));

@@ -7,6 +7,7 @@ import {
   percentileUs,
 } from '../../src/cli/bench/latencies.js';
 import type { Binary } from '../lib/binaries.js';
+import { type Defer, withCleanup } from '../lib/cleanup.js';
 import type { RunResult } from '../lib/driver/messages.js';
 import { DriverProcess } from '../lib/driverProcess.js';
 import { median, type Row, rateText, table, usText, writeResult } from '../lib/report.js';
@@ -41,32 +42,30 @@ export const driverCpuOf = (round: RunResult): number => round.driverCpuSeconds 
 
 const WARM_MS = 400;
 
-async function openTarget(binary: Binary, settings: Settings): Promise<Target> {
+async function openTarget(binary: Binary, settings: Settings, defer: Defer): Promise<Target> {
   const { system, name, path, tls, usersFile } = binary;
   const { threads, node, listener, connections, valueBytes } = settings;
   const flags = ['--listener', listener, ...(usersFile ? ['--users-file', usersFile] : [])];
   const respPort = binary.usesResp ? await freePort() : undefined;
   if (respPort !== undefined) flags.push('--resp-port', String(respPort));
-  const server = await Server.start(system, { path, threads, node, flags, tls });
-  try {
-    const { port, pid } = server;
-    const driver = await DriverProcess.open({
+  const server = await Server.start(system, { path, threads, node, flags, tls }, defer);
+  const { port, pid } = server;
+  const driver = await DriverProcess.open(
+    {
       system: respPort === undefined ? system : 'redis',
       port: respPort ?? port,
       pid,
       connections,
       valueBytes,
       tls: tls !== undefined,
-    });
-    if (system === 'orlop' && (tls ?? usersFile) === undefined)
-      settings.print(`${name}: ${await describeNode(port)}`);
-    settings.print(`${name}: storing ${settings.keys} keys and reading them back`);
-    await driver.preload(settings.keys);
-    return { binary, server, driver };
-  } catch (error) {
-    await server.stop();
-    throw error;
-  }
+    },
+    defer,
+  );
+  if (system === 'orlop' && (tls ?? usersFile) === undefined)
+    settings.print(`${name}: ${await describeNode(port)}`);
+  settings.print(`${name}: storing ${settings.keys} keys and reading them back`);
+  await driver.preload(settings.keys);
+  return { binary, server, driver };
 }
 
 /** Reads the settings in effect, so that a fallback to another listener cannot go unnoticed. */
@@ -79,24 +78,17 @@ async function describeNode(port: number): Promise<string> {
   return `Node ${server.node}, ${settings.listener} listener, --threads ${settings.threads}`;
 }
 
-async function closeTarget(target: Target): Promise<void> {
-  await target.driver.close();
-  await target.server.stop();
-}
-
 /** Starts and preloads a server for each binary, runs `work`, and stops them even if it fails. */
-export async function withTargets<T>(
+export function withTargets<T>(
   binaries: readonly Binary[],
   settings: Settings,
   work: (targets: readonly Target[]) => Promise<T>,
 ): Promise<T> {
-  const targets: Target[] = [];
-  try {
-    for (const binary of binaries) targets.push(await openTarget(binary, settings));
-    return await work(targets);
-  } finally {
-    for (const target of targets) await closeTarget(target);
-  }
+  return withCleanup(async (defer) => {
+    const targets: Target[] = [];
+    for (const binary of binaries) targets.push(await openTarget(binary, settings, defer));
+    return work(targets);
+  });
 }
 
 /**

@@ -5,8 +5,9 @@
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
 import { LRUCache } from 'lru-cache';
 import { newLatencies, percentilesOf, TICKS_PER_MS } from '../../src/cli/bench/latencies.js';
-import { type Client, connect } from '../../src/client/index.js';
-import { startServers } from '../cluster/localCluster.js';
+import type { Client } from '../../src/client/index.js';
+import { ORLOP } from '../lib/binaries.js';
+import { OrlopCluster } from '../lib/deployment/orlop.js';
 import { cpuRow, median, medianRatio, type Row, table, usText } from '../lib/report.js';
 import type { Settings } from '../lib/settings.js';
 
@@ -135,15 +136,9 @@ async function benchInvalidation(near: Client, remote: Client, settings: Setting
 }
 
 export async function benchNearCache(settings: Settings): Promise<Row[]> {
-  const servers = await startServers(3);
-  const urls = servers.map(({ port }) => `ws://127.0.0.1:${port}`);
-  const near = connect(urls, { nearCache: { maxItems: 2 * KEYS.length } });
-  const remote = connect(urls);
-  try {
-    const rows = await benchHits(near, remote, settings);
-    return [...rows, await benchInvalidation(near, remote, settings)];
-  } finally {
-    await Promise.all([near.close(), remote.close()]);
-    await Promise.all(servers.map((server) => server.stop()));
-  }
+  const cluster = await new OrlopCluster(ORLOP, {}, settings.defer).start();
+  const near = cluster.connect({ nearCache: { maxItems: 2 * KEYS.length } });
+  const remote = cluster.connect();
+  const rows = await benchHits(near, remote, settings);
+  return [...rows, await benchInvalidation(near, remote, settings)];
 }

@@ -4,9 +4,8 @@
  * ones have been answered, so that a stall counts for as long as it lasts.
  */
 import { once } from 'node:events';
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { connect, type Socket } from 'node:net';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Redis } from 'ioredis';
@@ -16,8 +15,10 @@ import { LatencyCounts, percentilesOf } from '../../src/cli/bench/latencies.js';
 import { detectMachine } from '../../src/config/machine.js';
 import { planMemory } from '../../src/config/processBudget.js';
 import { hashApiKey } from '../../src/security/credentialHashing.js';
+import { temporaryDirectory } from '../lib/cleanup.js';
 import { cpuSecondsOf } from '../lib/processCpu.js';
 import { cpuRow, median, type Row, table } from '../lib/report.js';
+import { encodeCommands } from '../lib/respCalls.js';
 import { freePort, Server } from '../lib/servers.js';
 import type { Settings } from '../lib/settings.js';
 
@@ -59,17 +60,15 @@ const LOADS: Readonly<Record<string, () => Command[]>> = {
   'SADD of many members': () => [['SADD', 'new', ...times(4 * ELEMENTS, (n) => n)]],
 };
 
-function encode(command: Command): string {
-  const words = command.map((word) => `$${String(word).length}\r\n${word}\r\n`);
-  return `*${words.length}\r\n${words.join('')}`;
-}
+const encode = (commands: readonly Command[]): Buffer =>
+  encodeCommands(commands.map((command) => command.map(String)));
 
 /** It does not parse replies, which would delay the GETs of this process. */
 async function openNoisy(port: number): Promise<Socket> {
   const socket = connect(port, '127.0.0.1');
   // The node may close connections that buffer too much together.
   socket.on('error', () => socket.destroy());
-  socket.write(encode(['AUTH', keyOf('noisy')]));
+  socket.write(encode([['AUTH', keyOf('noisy')]]));
   await once(socket, 'data');
   return socket;
 }
@@ -116,7 +115,7 @@ async function measure(
   commands: readonly Command[],
   { rounds, measuredMs }: Settings,
 ): Promise<[requestMs: number, p99Ms: number]> {
-  const request = Buffer.from([...commands, ['PING', MARK]].map(encode).join(''));
+  const request = encode([...commands, ['PING', MARK]]);
   const sockets = await Promise.all(times(CONNECTIONS, () => openNoisy(port)));
   const startSeconds = cpuSecondsOf(pid);
   await exchange(sockets[0] as Socket, request);
@@ -138,7 +137,7 @@ function peakBytesOf(pid: number): number {
 }
 
 export async function benchNeighbour(settings: Settings): Promise<Row[]> {
-  const directory = mkdtempSync(join(tmpdir(), 'orlop-bench-neighbour-'));
+  const directory = temporaryDirectory(settings.defer);
   const file = join(directory, 'users.yaml');
   const users = { noisy: userOf('noisy'), quiet: userOf('quiet') };
   writeFileSync(file, JSON.stringify({ users }), { mode: 0o600 });
@@ -148,29 +147,28 @@ export async function benchNeighbour(settings: Settings): Promise<Row[]> {
   writeFileSync(firewall, JSON.stringify({ roles: { writer: { 'max-work': DEFAULT_MAX_WORK } } }));
   const flags = ['--resp-port', String(port), '--users-file', file, '--firewall-file', firewall];
   const { node, print } = settings;
-  const server = await Server.start('orlop', { threads: 1, memoryMb: MEMORY_MB, node, flags });
+  const server = await Server.start(
+    'orlop',
+    { threads: 1, memoryMb: MEMORY_MB, node, flags },
+    settings.defer,
+  );
   const quiet = new Redis(port, '127.0.0.1', { protocol: 2, password: keyOf('quiet') });
-  try {
-    await fill(quiet);
-    const results: [name: string, requestMs: number, p99Ms: number][] = [];
-    for (const [name, load] of Object.entries(LOADS))
-      results.push([name, ...(await measure({ pid: server.pid, port, quiet }, load(), settings))]);
-    const lines = results.map(([name, ...ms]) => [name, ...ms.map((one) => one.toFixed(0))]);
-    print(table([`${CONNECTIONS} connections send`, 'CPU ms for one', 'GET p99 ms'], lines));
-    const ratio = Math.max(...results.map(([, , p99Ms]) => p99Ms)) / BUDGET_MS;
-    print(`worst p99 / budget of ${BUDGET_MS} ms: ${ratio.toFixed(2)}`);
-    const plan = planMemory(detectMachine(), { memoryBytes: MEMORY_MB * MIB, threads: 1 });
-    const [peak, { requiredBytes }] = [peakBytesOf(server.pid), plan.budget];
-    print(
-      `peak resident memory: ${formatSize(peak)}; the node plans for ${formatSize(requiredBytes)}`,
-    );
-    return results.map(([name, requestMs, p99Ms]) => ({
-      ...cpuRow('orlop', `neighbour ${name}`, requestMs * 1e6),
-      p99Us: p99Ms * 1000,
-    }));
-  } finally {
-    quiet.disconnect();
-    await server.stop();
-    rmSync(directory, { recursive: true });
-  }
+  settings.defer(() => quiet.disconnect());
+  await fill(quiet);
+  const results: [name: string, requestMs: number, p99Ms: number][] = [];
+  for (const [name, load] of Object.entries(LOADS))
+    results.push([name, ...(await measure({ pid: server.pid, port, quiet }, load(), settings))]);
+  const lines = results.map(([name, ...ms]) => [name, ...ms.map((one) => one.toFixed(0))]);
+  print(table([`${CONNECTIONS} connections send`, 'CPU ms for one', 'GET p99 ms'], lines));
+  const ratio = Math.max(...results.map(([, , p99Ms]) => p99Ms)) / BUDGET_MS;
+  print(`worst p99 / budget of ${BUDGET_MS} ms: ${ratio.toFixed(2)}`);
+  const plan = planMemory(detectMachine(), { memoryBytes: MEMORY_MB * MIB, threads: 1 });
+  const [peak, { requiredBytes }] = [peakBytesOf(server.pid), plan.budget];
+  print(
+    `peak resident memory: ${formatSize(peak)}; the node plans for ${formatSize(requiredBytes)}`,
+  );
+  return results.map(([name, requestMs, p99Ms]) => ({
+    ...cpuRow('orlop', `neighbour ${name}`, requestMs * 1e6),
+    p99Us: p99Ms * 1000,
+  }));
 }

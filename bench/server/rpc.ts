@@ -5,7 +5,7 @@
 import { fork } from 'node:child_process';
 import { once } from 'node:events';
 import { packageFile } from '../../src/base/packageRoot.js';
-import { threadUsageOf } from '../lib/processCpu.js';
+import { cpuSecondsOfAll } from '../lib/cpuComparison.js';
 import { cpuRow, median, medianRatio, type Row, table, usText } from '../lib/report.js';
 import { freePort, Server } from '../lib/servers.js';
 import type { Settings } from '../lib/settings.js';
@@ -61,13 +61,9 @@ async function preload(client: RpcClient): Promise<void> {
   }
 }
 
-function cpuSeconds(pid: number): number {
-  return [...threadUsageOf(pid).values()].reduce((sum, thread) => sum + thread.cpuSeconds, 0);
-}
-
 /** Returns the server's CPU time per key, in microseconds. */
 async function measure({ pid, clients, keysPerCall, run }: Scenario, ms: number): Promise<number> {
-  const [before, endMs] = [cpuSeconds(pid), performance.now() + ms];
+  const [before, endMs] = [cpuSecondsOfAll([pid]), performance.now() + ms];
   let keys = 0;
   const loop = async (client: RpcClient): Promise<void> => {
     while (performance.now() < endMs) {
@@ -77,23 +73,22 @@ async function measure({ pid, clients, keysPerCall, run }: Scenario, ms: number)
     }
   };
   await Promise.all(clients.map(loop));
-  return ((cpuSeconds(pid) - before) * 1e6) / keys;
+  return ((cpuSecondsOfAll([pid]) - before) * 1e6) / keys;
 }
 
-/** Adds to `cleanups` what must be stopped, also if it fails. */
-async function prepare(settings: Settings, cleanups: (() => unknown)[]): Promise<Pair[]> {
+async function prepare(settings: Settings): Promise<Pair[]> {
+  const { defer } = settings;
   const connect = async (protocol: RpcBenchProtocol, port: number): Promise<RpcClient[]> => {
     const opening = Array.from({ length: settings.connections }, () => protocol.connect(port));
     const clients = await Promise.all(opening);
-    cleanups.push(...clients.map((client) => () => client.close()));
+    for (const client of clients) defer(() => client.close());
     return clients;
   };
   const pairs: Pair[] = [];
   for (const protocol of PROTOCOLS) {
     const port = await freePort();
     const flags = [protocol.portFlag, String(port), '--listener', settings.listener];
-    const server = await Server.start('orlop', { ...settings, memoryMb: 64, flags });
-    cleanups.push(() => server.stop());
+    const server = await Server.start('orlop', { ...settings, memoryMb: 64, flags }, defer);
     const clients = await connect(protocol, port);
     await preload(clients[0] as RpcClient);
     const scenario = (name: string, keysPerCall: number, run: Scenario['run']): Scenario => {
@@ -111,7 +106,7 @@ async function prepare(settings: Settings, cleanups: (() => unknown)[]): Promise
     if (protocol !== GRPC) continue;
     const script = packageFile('dist', 'bench', 'server', 'rpcEmptyServer.js');
     const child = fork(script, { execPath: settings.node ?? process.execPath });
-    cleanups.push(() => child.kill());
+    defer(() => child.kill());
     const [emptyPort] = (await once(child, 'message')) as [number];
     const other = { pid: child.pid ?? 0, clients: await connect(protocol, emptyPort) };
     pairs.push([single, { ...scenario('empty handler', 1, getNothing), ...other }]);
@@ -129,19 +124,14 @@ function ratioTable(pairs: readonly Pair[]): string {
 }
 
 export async function benchRpc(settings: Settings): Promise<Row[]> {
-  const cleanups: (() => unknown)[] = [];
-  try {
-    const pairs = await prepare(settings, cleanups);
-    const scenarios = [...new Set(pairs.flatMap(([ours, theirs]) => [theirs, ours]))];
-    for (let round = -WARM_UP_ROUNDS; round < settings.rounds; round++) {
-      for (const scenario of scenarios) {
-        const cpuUs = await measure(scenario, settings.measuredMs);
-        if (round >= 0) scenario.cpuUs.push(cpuUs);
-      }
+  const pairs = await prepare(settings);
+  const scenarios = [...new Set(pairs.flatMap(([ours, theirs]) => [theirs, ours]))];
+  for (let round = -WARM_UP_ROUNDS; round < settings.rounds; round++) {
+    for (const scenario of scenarios) {
+      const cpuUs = await measure(scenario, settings.measuredMs);
+      if (round >= 0) scenario.cpuUs.push(cpuUs);
     }
-    settings.print(ratioTable(pairs));
-    return scenarios.map(({ name, cpuUs }) => cpuRow('orlop', `rpc ${name}`, median(cpuUs) * 1000));
-  } finally {
-    for (const cleanup of cleanups.reverse()) await cleanup();
   }
+  settings.print(ratioTable(pairs));
+  return scenarios.map(({ name, cpuUs }) => cpuRow('orlop', `rpc ${name}`, median(cpuUs) * 1000));
 }

@@ -4,10 +4,11 @@
  */
 import { ignore } from '../../src/base/ignore.js';
 import { parseExample, TEN_STRINGS } from '../commands/examples.js';
-import { cycleWorkload, type Load, withCleanup } from '../commands/load.js';
-import { type Deployment, deploy } from '../commands/setups.js';
+import { cycleWorkload, type Load } from '../commands/load.js';
+import { deploy, type RunningSetup } from '../commands/setups.js';
 import { type Binary, baselineAt, ORLOP } from '../lib/binaries.js';
-import { median, medianRatio, type Row, rateText, table } from '../lib/report.js';
+import { withCleanup } from '../lib/cleanup.js';
+import { median, medianRatio, type Row, rateText, table, UNMEASURED } from '../lib/report.js';
 import type { Settings } from '../lib/settings.js';
 
 const KEYS = 100_000;
@@ -22,7 +23,7 @@ const SHAPE = { connections: 8, depth: 256, value: 'x'.repeat(16) };
 const WARM_UP_MS = 500;
 
 /** The nodes are stopped in the end, so their keys need not be deleted. */
-function loadOf(node: Deployment, example: string, keysPerPass: number): Promise<Load> {
+function loadOf(node: RunningSetup, example: string, keysPerPass: number): Promise<Load> {
   const keys = KEYS / keysPerPass;
   return cycleWorkload(parseExample(example), { ...SHAPE, keys, passes: keys })(node, ignore);
 }
@@ -56,7 +57,6 @@ function measure(binary: Binary, { rounds, measuredMs }: Settings): Promise<numb
 export async function benchThreads(settings: Settings): Promise<Row[]> {
   const rows: Row[] = [];
   const lines: string[][] = [];
-  const unmeasured = { p50Us: null, p99Us: null, p999Us: null, cpuUsPerOp: null, driverCpu: null };
   for (const binary of [ORLOP, ...settings.baseline.map(baselineAt)]) {
     let reference: number | undefined;
     const results = await measure(binary, settings);
@@ -69,7 +69,7 @@ export async function benchThreads(settings: Settings): Promise<Row[]> {
       lines.push([`${binary.name}: GETs beside ${name}`, ...rates.map(rateText), ...ratios]);
       for (const [n, opsPerSecond] of rates.entries()) {
         const scenario = `threads GETs beside ${name}, ${n === 0 ? '1 thread' : '2 threads'}`;
-        rows.push({ ...unmeasured, system: binary.id, scenario, opsPerSecond });
+        rows.push({ ...UNMEASURED, system: binary.id, scenario, opsPerSecond });
       }
     }
   }

@@ -2,12 +2,12 @@
  * The cost of TLS: server CPU per operation with TLS, divided by that without, for Orlop and for
  * Redis. All four servers run at once, and alternate within each round.
  */
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { systemClock } from '../../src/base/clock.js';
 import { issueCertificate } from '../../src/security/certificateAuthority.js';
 import { type Binary, findPeers, ORLOP } from '../lib/binaries.js';
+import { temporaryDirectory } from '../lib/cleanup.js';
 import { median, medianRatio, type Row, table, usText } from '../lib/report.js';
 import type { TlsFiles } from '../lib/servers.js';
 import type { Settings } from '../lib/settings.js';
@@ -46,21 +46,17 @@ function ratioTable(results: readonly LoadResult[], binaries: readonly Binary[])
 
 /** Redis must have been built with TLS. */
 export async function benchTls(settings: Settings): Promise<Row[]> {
-  const directory = mkdtempSync(join(tmpdir(), 'orlop-bench-tls-'));
-  try {
-    const tls = await writeCertificate(directory);
-    const plain = [ORLOP, ...(await findPeers(settings, settings.print, ['redis']))];
-    const binaries = plain.flatMap((one) => [one, { ...one, name: `${one.name} with TLS`, tls }]);
-    const results = await withTargets(binaries, settings, (targets) => {
-      const order = SCENARIOS.flatMap((one) => targets.map((target) => [target, one] as const));
-      return measure(targets, settings, order);
-    });
-    settings.print(`${loadTable(results)}\n\n${ratioTable(results, plain)}`);
-    return results.map((result) => {
-      const transport = result.binary.tls === undefined ? 'plain' : 'encrypted';
-      return { ...rowOf(result), scenario: `tls ${transport} ${result.scenario.name}` };
-    });
-  } finally {
-    rmSync(directory, { recursive: true });
-  }
+  const directory = temporaryDirectory(settings.defer);
+  const tls = await writeCertificate(directory);
+  const plain = [ORLOP, ...(await findPeers(settings, settings.print, ['redis']))];
+  const binaries = plain.flatMap((one) => [one, { ...one, name: `${one.name} with TLS`, tls }]);
+  const results = await withTargets(binaries, settings, (targets) => {
+    const order = SCENARIOS.flatMap((one) => targets.map((target) => [target, one] as const));
+    return measure(targets, settings, order);
+  });
+  settings.print(`${loadTable(results)}\n\n${ratioTable(results, plain)}`);
+  return results.map((result) => {
+    const transport = result.binary.tls === undefined ? 'plain' : 'encrypted';
+    return { ...rowOf(result), scenario: `tls ${transport} ${result.scenario.name}` };
+  });
 }

@@ -7,7 +7,8 @@ import {
   isFixture,
   parseExample,
 } from '../../bench/commands/examples.js';
-import { cycleWorkload, withCleanup } from '../../bench/commands/load.js';
+import { cycleWorkload } from '../../bench/commands/load.js';
+import { withCleanup } from '../../bench/lib/cleanup.js';
 import { seededRandom } from '../../src/base/random.js';
 import { KEYSPACE_COMMANDS } from '../../src/redis/engine/commandTable.js';
 import { keysOf } from '../../src/redis/engine/redisCommand.js';

@@ -1,18 +1,19 @@
 /** The systems of the failover benchmark, each with its clients and the process that is to fail. */
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { writeFileSync } from 'node:fs';
 import { Agent, request } from 'node:http';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { Cluster, Redis } from 'ioredis';
 import { ignore } from '../../../src/base/ignore.js';
-import { type Client, connect } from '../../../src/client/index.js';
-import type { Defer } from '../../commands/load.js';
+import type { Client } from '../../../src/client/index.js';
 import type { Binary } from '../../lib/binaries.js';
-import { freePort, Server } from '../../lib/servers.js';
-import { call, waitFor } from '../fullDeployments.js';
-import { startServers } from '../localCluster.js';
-import { startRedisCluster } from '../redisCluster.js';
+import { type Defer, temporaryDirectory } from '../../lib/cleanup.js';
+import { OrlopCluster } from '../../lib/deployment/orlop.js';
+import { RedisCluster, RedisReplicas } from '../../lib/deployment/redis.js';
+import { call } from '../../lib/respCalls.js';
+import type { ServerProcess } from '../../lib/serverProcess.js';
+import { Server } from '../../lib/servers.js';
+import { waitFor } from '../../lib/waitFor.js';
 import { type Caller, DEADLINE_MS, type Kind, kindsOf, STORED_KEYS, VALUE } from './load.js';
 
 const HOST = '127.0.0.1';
@@ -22,12 +23,12 @@ const FULL_MEMORY_MB = 32;
 const FILLER = 'f'.repeat(1024);
 const SENTINEL_NAME = 'bench';
 
-export interface Deployment {
-  readonly victim: Server;
+export interface Setup {
+  readonly victim: ServerProcess;
   readonly kinds: readonly Kind[];
 }
 
-export interface OrlopOptions {
+export interface Layout {
   readonly nodes: number;
   readonly replicas: number;
   readonly memoryFull: boolean;
@@ -92,7 +93,7 @@ function nativeKinds(open: () => Client, mayEvict: boolean): Kind[] {
 }
 
 /** Writes half as much again as the cluster holds. */
-async function fill(client: Client, { nodes, replicas }: OrlopOptions): Promise<void> {
+async function fill(client: Client, { nodes, replicas }: Layout): Promise<void> {
   for (let mb = 0; mb < (1.5 * FULL_MEMORY_MB * nodes) / replicas; mb++) {
     const keys = Array.from({ length: 1024 }, (_, n) => `filler:${mb}:${n}`);
     await Promise.all(keys.map((key) => client.set(key, FILLER, { level: 'all' })));
@@ -101,44 +102,43 @@ async function fill(client: Client, { nodes, replicas }: OrlopOptions): Promise<
 
 /** `round` selects the node that fails. */
 export async function deployOrlop(
-  { path }: Binary,
-  options: OrlopOptions,
+  binary: Binary,
+  options: Layout,
   round: number,
   defer: Defer,
-): Promise<Deployment> {
+): Promise<Setup> {
   const { nodes, replicas, memoryFull } = options;
   const [victim, survivor] = [round % nodes, (round + 1) % nodes];
-  const respPort = await freePort();
-  const servers = await startServers(nodes, (n) => ({
-    path,
-    ...(memoryFull && { memoryMb: FULL_MEMORY_MB }),
-    flags: ['--replicas', `${replicas}`, '--resp-port', `${n === survivor ? respPort : 0}`],
-  }));
-  defer(() => Promise.all(servers.map((server) => server.stop('SIGKILL'))));
-  const openClient = (): Client => {
-    const urls = servers.map(({ port }) => `ws://${HOST}:${port}`);
-    const client = connect(urls, { timeoutMs: DEADLINE_MS });
-    defer(() => client.close({ drainMs: 0 }));
-    return client;
-  };
+  const cluster = await new OrlopCluster(
+    binary,
+    {
+      nodes,
+      ...(memoryFull && { memoryMb: FULL_MEMORY_MB }),
+      resp: 'all',
+      flags: ['--replicas', `${replicas}`],
+    },
+    defer,
+  ).start();
+  const openClient = (): Client => cluster.connect({ timeoutMs: DEADLINE_MS });
   const loader = openClient();
   if (memoryFull) await fill(loader, options);
   await Promise.all(STORED_KEYS.map((key) => loader.set(key, VALUE, { level: 'all' })));
   await loader.close();
-  const openRedis = () => new Redis({ host: HOST, port: respPort, maxRetriesPerRequest: 0 });
+  const openRedis = () =>
+    new Redis({ host: HOST, port: cluster.respPort(survivor), maxRetriesPerRequest: 0 });
   const kinds = [
     ...nativeKinds(openClient, memoryFull),
     ...redisKinds(openRedis, memoryFull, defer),
-    ...restKinds((servers[survivor] as Server).port, memoryFull, defer),
+    ...restKinds(cluster.at(survivor).port, memoryFull, defer),
   ];
-  return { victim: servers[victim] as Server, kinds };
+  return { victim: cluster.at(victim), kinds };
 }
 
 async function loadedRedis(
-  victim: Server,
+  victim: ServerProcess,
   open: () => Redis | Cluster,
   defer: Defer,
-): Promise<Deployment> {
+): Promise<Setup> {
   const loader = open();
   defer(() => loader.disconnect());
   await Promise.all(STORED_KEYS.map((key) => loader.set(key, VALUE)));
@@ -146,43 +146,35 @@ async function loadedRedis(
   return { victim, kinds: redisKinds(open, false, defer) };
 }
 
-export async function deploySentinel({ path }: Binary, defer: Defer): Promise<Deployment> {
-  const start = async (redisFlags: string[], sentinelLines?: string[]): Promise<Server> => {
-    const directory = mkdtempSync(join(tmpdir(), 'orlop-bench-'));
-    defer(() => rmSync(directory, { recursive: true, force: true }));
-    const sentinelFile = join(directory, 'sentinel.conf');
-    if (sentinelLines) writeFileSync(sentinelFile, sentinelLines.join('\n'));
-    const server = await Server.start('redis', {
-      path,
-      threads: 1,
-      redisFlags: ['--dir', directory, '--repl-diskless-sync-delay', '0', ...redisFlags],
-      ...(sentinelLines && { sentinelFile }),
-    });
-    defer(() => server.stop('SIGKILL'));
-    return server;
-  };
-  const master = await start([]);
-  for (let n = 0; n < 2; n++) await start(['--replicaof', HOST, `${master.port}`]);
-  const hasReplicas = async () => /(state=online.*){2}/s.test(await call(master, 'INFO'));
-  await waitFor('the replicas', hasReplicas);
+export async function deploySentinel(redis: Binary, defer: Defer): Promise<Setup> {
+  const master = (await new RedisReplicas(redis, {}, defer).start()).at(0);
   const lines = [
     `sentinel monitor ${SENTINEL_NAME} ${HOST} ${master.port} 2`,
     `sentinel down-after-milliseconds ${SENTINEL_NAME} ${REDIS_TIMEOUT_MS}`,
     `sentinel failover-timeout ${SENTINEL_NAME} ${REDIS_TIMEOUT_MS}`,
   ];
   const sentinels: { host: string; port: number }[] = [];
-  while (sentinels.length < 3) sentinels.push({ host: HOST, port: (await start([], lines)).port });
-  for (const sentinel of sentinels) {
-    const knowsAll = async () => (await call(sentinel, 'INFO')).includes('slaves=2,sentinels=3');
+  while (sentinels.length < 3) {
+    const sentinelFile = join(temporaryDirectory(defer), 'sentinel.conf');
+    writeFileSync(sentinelFile, lines.join('\n'));
+    const { port } = await Server.start(
+      'redis',
+      { path: redis.path, threads: 1, sentinelFile },
+      defer,
+    );
+    sentinels.push({ host: HOST, port });
+  }
+  for (const { port } of sentinels) {
+    const knowsAll = async () => (await call(port, 'INFO')).includes('slaves=2,sentinels=3');
     await waitFor('the Sentinels', knowsAll);
   }
   const open = () => new Redis({ name: SENTINEL_NAME, sentinels, failoverDetector: true });
   return loadedRedis(master, open, defer);
 }
 
-export async function deployRedisCluster(redis: Binary, defer: Defer): Promise<Deployment> {
-  const flags = ['--cluster-node-timeout', `${REDIS_TIMEOUT_MS}`];
-  const servers = await startRedisCluster(redis, defer, flags);
-  const open = () => new Cluster(servers.map(({ port }) => ({ host: HOST, port })));
-  return loadedRedis(servers[0] as Server, open, defer);
+export async function deployRedisCluster(redis: Binary, defer: Defer): Promise<Setup> {
+  const redisFlags = ['--cluster-node-timeout', `${REDIS_TIMEOUT_MS}`];
+  const cluster = await new RedisCluster(redis, { redisFlags }, defer).start();
+  const open = () => new Cluster(cluster.servers.map(({ port }) => ({ host: HOST, port })));
+  return loadedRedis(cluster.at(0), open, defer);
 }

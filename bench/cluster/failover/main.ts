@@ -1,7 +1,7 @@
 /** Entry point of `npm run bench -- failover`: what clients see when one node fails. */
 import { Command } from 'commander';
-import { type Defer, withCleanup } from '../../commands/load.js';
 import { ORLOP } from '../../lib/binaries.js';
+import { type Defer, withCleanup } from '../../lib/cleanup.js';
 import {
   createPrinter,
   oneOf,
@@ -12,11 +12,11 @@ import {
 import { median, table, writeResult } from '../../lib/report.js';
 import { binariesOf, type Print } from '../benchmark.js';
 import {
-  type Deployment,
   deployOrlop,
   deployRedisCluster,
   deploySentinel,
-  type OrlopOptions,
+  type Layout,
+  type Setup,
 } from './deployments.js';
 import { runLoad, type Tally } from './load.js';
 
@@ -36,7 +36,7 @@ const LIMITS: readonly (Readonly<Record<Fault, Limit>> & { readonly kinds: RegEx
   { kinds: /incr/i, kill: [2], freeze: [25] },
 ];
 
-interface Flags extends OrlopOptions {
+interface Flags extends Layout {
   readonly baseline?: string;
   readonly redis?: string | false;
   readonly fault?: readonly Fault[];
@@ -47,7 +47,7 @@ interface Flags extends OrlopOptions {
 
 interface System {
   readonly name: string;
-  deploy(round: number, defer: Defer): Promise<Deployment>;
+  deploy(round: number, defer: Defer): Promise<Setup>;
 }
 
 /** One kind of request in one round. */

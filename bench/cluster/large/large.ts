@@ -6,16 +6,15 @@
  * up. Meanwhile a client sends 2,000 requests a second to a node that stays up, and its latency
  * counts from when a request was due.
  */
-import { mkdtemp, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { rm } from 'node:fs/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { percentileUs } from '../../../src/cli/bench/latencies.js';
 import type { Binary } from '../../lib/binaries.js';
-import { median, medianRatio, type Row, table, writeResult } from '../../lib/report.js';
+import { withCleanup } from '../../lib/cleanup.js';
+import { median, medianRatio, type Row, table, UNMEASURED, writeResult } from '../../lib/report.js';
 import { binariesOf, type Flags, LARGE_ROWS, type LargeRow, type Print } from '../benchmark.js';
 import { type ClientResult, DataSet, withClient } from './load.js';
-import { COPIES, type Nodes, OrlopNodes, RedisNodes } from './nodes.js';
+import { COPIES, launchNodes, type Nodes } from './nodes.js';
 import { measureRepair } from './repair.js';
 import { measureSingleNode } from './single.js';
 
@@ -99,12 +98,9 @@ class Round {
     const { memoryFull: isFull = false, hashes = false } = this.#flags;
     const bytes = keys * (isFull ? FULL_BYTES_PER_KEY : MEMORY_BYTES_PER_KEY);
     const memoryMb = Math.max(MIN_MEMORY_MB, Math.ceil(bytes / 2 ** 20));
-    const directory = await mkdtemp(join(tmpdir(), 'orlop-large-'));
-    const options = { binary: this.#binary, directory, memoryMb, isFull };
-    const nodes = new (this.#binary.system === 'orlop' ? OrlopNodes : RedisNodes)(options);
-    const data = new DataSet(keys, hashes, isFull);
-    try {
-      await nodes.form(count);
+    await withCleanup(async (defer) => {
+      const nodes = await launchNodes(this.#binary, { nodes: count, memoryMb, isFull }, defer);
+      const data = new DataSet(keys, hashes, isFull);
       await nodes.waitUntilHealthy();
       const port = nodes.respPort(0);
       const result = await withClient(port, data, () => data.load(port));
@@ -115,10 +111,7 @@ class Round {
       await nodes.settle();
       if (!isFull) await nodes.checkKeys(keys);
       await use(nodes, data);
-    } finally {
-      await nodes.close();
-      await rm(directory, { recursive: true });
-    }
+    });
   }
 
   async #runSteady(nodes: Nodes, data: DataSet): Promise<void> {
@@ -136,10 +129,10 @@ class Round {
     const result = await withClient(nodes.respPort(0), data, async () => {
       const startMs = performance.now();
       const elapsed = (): string => ((performance.now() - startMs) / 1000).toFixed(1);
-      await nodes.servers[n]?.stop(event === 'restart' ? 'SIGTERM' : 'SIGKILL');
+      if (event !== 'join') await nodes.kill(n, event === 'restart' ? 'SIGTERM' : 'SIGKILL');
       if (event === 'restart') steps.push(`stopped at ${elapsed()} s`);
-      if (event === 'empty') await nodes.erase(n);
-      await nodes.start(n);
+      if (event === 'empty') await rm(nodes.directoryOf(n), { recursive: true, maxRetries: 3 });
+      await (event === 'join' ? nodes.add() : nodes.restart(n));
       steps.push(`ready at ${elapsed()} s`);
       await nodes.waitUntilHealthy();
     });
@@ -192,22 +185,15 @@ function rowsOf({ binary, rounds }: Series): Row[] {
     if (values.length === 0) return [];
     const p50Us = median(values) * (LINES[line].unit === 's' ? 1e6 : 1e3);
     const names = { system: binary.id, server: binary.name, scenario: `cluster-large ${line}` };
-    return {
-      ...names,
-      opsPerSecond: 0,
-      p50Us,
-      p99Us: null,
-      p999Us: null,
-      cpuUsPerOp: null,
-      driverCpu: null,
-    };
+    return { ...UNMEASURED, ...names, p50Us };
   });
 }
 
 export async function benchLarge(flags: Flags, print: Print): Promise<Row[]> {
-  if (flags.single !== undefined) {
+  const { single } = flags;
+  if (single !== undefined) {
     for (const binary of await binariesOf(flags, print))
-      await measureSingleNode(binary, flags.single, print);
+      await withCleanup((defer) => measureSingleNode(binary, single, print, defer));
     return [];
   }
   if (flags.repair !== undefined) {

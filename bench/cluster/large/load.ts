@@ -4,10 +4,10 @@ import { connect } from 'node:net';
 import type { Histogram } from 'hdr-histogram-js';
 import { seededRandom } from '../../../src/base/random.js';
 import { LatencyCounts } from '../../../src/cli/bench/latencies.js';
-import { Connection, encodeCommands } from '../../commands/connection.js';
+import { Connection } from '../../commands/connection.js';
+import { encodeCommands, parseReplies, type Reply, withPipeline } from '../../lib/respCalls.js';
 import { keyText, VALUE_BYTES, writeKey } from '../../lib/workload.js';
 import { zipfRanks } from '../../lib/zipf.js';
-import { parseReplies, type Reply, withPipeline } from '../fullLoad.js';
 
 /** The batch size that the documentation of Redis suggests for pipelines. */
 const LOAD_DEPTH = 10_000;

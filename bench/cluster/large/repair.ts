@@ -10,7 +10,7 @@ import { STATUS } from '../../../src/protocol/status.js';
 import * as wire from '../../../src/protocol/wire.js';
 import { cpuSecondsOf } from '../../lib/processCpu.js';
 import { table } from '../../lib/report.js';
-import type { Server } from '../../lib/servers.js';
+import type { ServerProcess } from '../../lib/serverProcess.js';
 import type { Print } from '../benchmark.js';
 import type { Nodes } from './nodes.js';
 
@@ -19,7 +19,10 @@ const POLL_INTERVAL_MS = 10_000;
 const PEER = createCredentials({ cluster: 'orlop', keys: undefined, authToken: undefined });
 
 /** Sends a request as another node would, so that it is neither routed nor replicated. */
-async function askAsPeer({ port }: Server, request: Omit<Request, 'id'>): Promise<ResponseReader> {
+async function askAsPeer(
+  { port }: ServerProcess,
+  request: Omit<Request, 'id'>,
+): Promise<ResponseReader> {
   const socket = new WebSocket(`ws://127.0.0.1:${port}${wire.SOCKET_PATH}`, wire.SUBPROTOCOL);
   const ask = async (fields: typeof request): Promise<ResponseReader> => {
     socket.send(requestFrame({ id: 0, ...fields }));
@@ -36,13 +39,13 @@ async function askAsPeer({ port }: Server, request: Omit<Request, 'id'>): Promis
   }
 }
 
-async function versionAt(server: Server): Promise<bigint | undefined> {
+async function versionAt(server: ServerProcess): Promise<bigint | undefined> {
   const flags = wire.FLAG_PEEK | wire.FLAG_WITH_META;
   return (await askAsPeer(server, { opcode: wire.OP_GET, key: KEY, flags })).version();
 }
 
 /** Gives one node a version of a key that the others lack. */
-async function plantDifference(server: Server): Promise<void> {
+async function plantDifference(server: ServerProcess): Promise<void> {
   const url = `http://127.0.0.1:${server.port}/v1/keys/${KEY}`;
   await fetch(url, { method: 'PUT', body: 'old', headers: { 'orlop-level': 'all' } });
   const version = ((await versionAt(server)) ?? 0n) + 1n;
@@ -51,7 +54,7 @@ async function plantDifference(server: Server): Promise<void> {
 }
 
 /** The seconds that a node has spent on repair, and its CPU seconds. */
-async function secondsOf({ port, pid }: Server): Promise<number[]> {
+async function secondsOf({ port, pid }: ServerProcess): Promise<number[]> {
   const metrics = await (await fetch(`http://127.0.0.1:${port}/metrics`)).text();
   return [Number(/^orlop_repair_seconds_total (\S+)/m.exec(metrics)?.[1]), cpuSecondsOf(pid)];
 }
@@ -63,7 +66,7 @@ export async function measureRepair(nodes: Nodes, minutes: number, print: Print)
   const before = await Promise.all(servers.map(secondsOf));
   const startMs = performance.now();
   const elapsed = (): number => (performance.now() - startMs) / 1000;
-  await plantDifference(nodes.server(1));
+  await plantDifference(nodes.at(1));
   if (await agree()) throw new Error('the planted difference was replicated');
   let repairedAfter: number | undefined;
   while (elapsed() < 60 * minutes) {

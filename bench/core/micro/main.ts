@@ -9,7 +9,7 @@ import { encodeRequest } from '../../../src/protocol/request.js';
 import { Arena } from '../../../src/store/arena.js';
 import { encodePool } from '../../lib/driver/pool.js';
 import { orlopEncoder } from '../../lib/orlopRequests.js';
-import { type Row, rateText, table } from '../../lib/report.js';
+import { type Row, rateText, table, UNMEASURED } from '../../lib/report.js';
 import { sequentialWrites } from '../../lib/requestSequence.js';
 import type { Settings } from '../../lib/settings.js';
 import { Job } from '../job.js';
@@ -69,14 +69,11 @@ function run(benchCase: Case, arena: Arena, lane: BenchLane, keys: number): Benc
 
 function rowOf(measured: Benchmark, name: string): Row {
   return {
+    ...UNMEASURED,
     system: 'orlop',
     scenario: `micro ${name}`,
     opsPerSecond: measured.hz * PER_FRAME,
-    p50Us: null,
-    p99Us: null,
-    p999Us: null,
     cpuUsPerOp: 1e6 / (measured.hz * PER_FRAME),
-    driverCpu: null,
   };
 }
 

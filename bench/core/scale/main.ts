@@ -2,7 +2,7 @@
 import { Arena } from '../../../src/store/arena.js';
 import { evictions } from '../../lib/evictions.js';
 import { stolenSeconds } from '../../lib/processCpu.js';
-import { median, medianRatio, type Row, table } from '../../lib/report.js';
+import { median, medianRatio, type Row, table, UNMEASURED } from '../../lib/report.js';
 import type { Settings } from '../../lib/settings.js';
 import type { ThreadResult } from './messages.js';
 import { Threads } from './threads.js';
@@ -128,14 +128,11 @@ function checkCounters(resident: Arena, full: Arena): void {
 function rowsOf({ workload, perFrame, runs }: Measured): Row[] {
   const label = `scale ${workload.name}, frames of ${perFrame}`;
   return [...runs].map(([count, rounds]) => ({
+    ...UNMEASURED,
     system: 'orlop',
     scenario: `${label}, ${count} thread${count === 1 ? '' : 's'}`,
     opsPerSecond: median(rounds.map(rateOf)),
-    p50Us: null,
-    p99Us: null,
-    p999Us: null,
     cpuUsPerOp: median(rounds.map(cpuUsOf)),
-    driverCpu: null,
   }));
 }
 

@@ -7,7 +7,7 @@ import { KeyvOrlop } from '../../../src/adapters/keyv.js';
 import { createCacheHandler } from '../../../src/adapters/next.js';
 import { orlopDriver } from '../../../src/adapters/unstorage.js';
 import type { Client } from '../../../src/client/index.js';
-import type { Defer } from '../../commands/load.js';
+import type { Defer } from '../../lib/cleanup.js';
 import {
   type Feature,
   isAnything,

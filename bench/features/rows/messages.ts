@@ -1,6 +1,6 @@
 /** Publishing, subscribing and watching. A job that sends a message lasts until it has arrived. */
 import { ignore } from '../../../src/base/ignore.js';
-import type { Defer } from '../../commands/load.js';
+import type { Defer } from '../../lib/cleanup.js';
 import { type Feature, isAnything, KEYS, TEXT, TTL, TTL_MS } from '../feature.js';
 import type { Redis } from '../redisClients.js';
 

@@ -5,6 +5,7 @@
 import { tmpdir } from 'node:os';
 import { Command } from 'commander';
 import { findPeers, type PeerFlags, withPeerOptions } from '../../lib/binaries.js';
+import { withCleanup } from '../../lib/cleanup.js';
 import {
   createPrinter,
   oneOf,
@@ -74,11 +75,11 @@ async function settingsOf(flags: Flags): Promise<LogSettings> {
 
 async function runPart(part: Part, settings: LogSettings): Promise<LogRow[]> {
   settings.print(`\n${part}`);
-  if (part === 'recovery') return benchRecovery(settings);
-  if (part === 'writes') return benchWrites(settings);
+  if (part === 'recovery') return withCleanup((defer) => benchRecovery(settings, defer));
+  if (part === 'writes') return withCleanup((defer) => benchWrites(settings, defer));
   const rows: LogRow[] = [];
   for (const comparison of comparisonsOf(part, settings))
-    rows.push(...(await benchThroughput(comparison, settings)));
+    rows.push(...(await withCleanup((defer) => benchThroughput(comparison, settings, defer))));
   return rows;
 }
 

@@ -3,12 +3,11 @@
  * AOF and from an RDB snapshot. The time runs from process start until the server is ready, with
  * the files in the page cache. The servers alternate in each round.
  */
-import { mkdtempSync, rmSync } from 'node:fs';
-import { connect } from 'node:net';
-import { join } from 'node:path';
 import { type Binary, ORLOP } from '../../lib/binaries.js';
+import { type Defer, temporaryDirectory } from '../../lib/cleanup.js';
 import { cpuSecondsOf } from '../../lib/processCpu.js';
-import { median, rateText, table, usText } from '../../lib/report.js';
+import { median, rateText, table, UNMEASURED, usText } from '../../lib/report.js';
+import { call } from '../../lib/respCalls.js';
 import { type DataOptions, Server, type ServerOptions } from '../../lib/servers.js';
 import type { LogRow } from './rows.js';
 import type { LogSettings } from './settings.js';
@@ -30,26 +29,21 @@ interface Timing {
 }
 
 /** Measures recovery times, prints them and returns the rows. */
-export async function benchRecovery(settings: LogSettings): Promise<LogRow[]> {
-  const root = mkdtempSync(join(settings.dir, 'orlop-bench-'));
-  try {
-    const timings = new Map<Subject, Timing[]>();
-    for (const binary of [ORLOP, ...settings.peers]) {
-      for (const subject of await prepare(binary, root, settings)) timings.set(subject, []);
-    }
-    for (let round = 0; round < settings.rounds; round++) {
-      for (const [subject, rounds] of timings) rounds.push(await measure(subject));
-    }
-    return report(timings, settings);
-  } finally {
-    rmSync(root, { recursive: true, force: true });
+export async function benchRecovery(settings: LogSettings, defer: Defer): Promise<LogRow[]> {
+  const timings = new Map<Subject, Timing[]>();
+  for (const binary of [ORLOP, ...settings.peers]) {
+    for (const subject of await prepare(binary, settings, defer)) timings.set(subject, []);
   }
+  for (let round = 0; round < settings.rounds; round++) {
+    for (const [subject, rounds] of timings) rounds.push(await measure(subject));
+  }
+  return report(timings, settings);
 }
 
 /** Stores the records in a server and stops it. Redis and Valkey also write a snapshot. */
-async function prepare(binary: Binary, root: string, settings: LogSettings): Promise<Subject[]> {
+async function prepare(binary: Binary, settings: LogSettings, defer: Defer): Promise<Subject[]> {
   const { threads, records, print, flags } = settings;
-  const directory = mkdtempSync(join(root, `${binary.id}-`));
+  const directory = temporaryDirectory(defer, settings.dir);
   const subjectFor = (source: Subject['source']): Subject => {
     const data: DataOptions = { directory, fsync: 'everysec', kind: source };
     const limits = { threads, memoryMb: MEMORY_MB, startTimeoutMs: START_TIMEOUT_MS };
@@ -60,22 +54,9 @@ async function prepare(binary: Binary, root: string, settings: LogSettings): Pro
   print(`${binary.name}: storing ${records} records`);
   const server = await Server.start(binary.system, fromLog.options);
   await preload(server, records);
-  if (hasSnapshot) await save(server.port);
+  if (hasSnapshot) await call(server.port, 'SAVE');
   await server.stop();
   return hasSnapshot ? [fromLog, subjectFor('snapshot')] : [fromLog];
-}
-
-/** Makes Redis write an RDB snapshot. */
-function save(port: number): Promise<void> {
-  return new Promise((resolve, reject) => {
-    const socket = connect(port, '127.0.0.1', () => socket.write('SAVE\r\n'));
-    socket.once('error', reject);
-    socket.once('data', (data) => {
-      socket.destroy();
-      if (data.toString().startsWith('+OK')) resolve();
-      else reject(new Error(`SAVE failed: ${data}`));
-    });
-  });
 }
 
 async function measure({ binary, options }: Subject): Promise<Timing> {
@@ -106,15 +87,12 @@ function report(timings: ReadonlyMap<Subject, readonly Timing[]>, settings: LogS
     print(`Orlop / ${name}: time ${ratio.toFixed(2)}`);
   }
   return results.map(({ binary, source, seconds, cpuUs }) => ({
+    ...UNMEASURED,
     system: binary.id,
     server: binary.name,
     scenario: `log recovery of ${records} records, from the ${source}`,
     opsPerSecond: records / seconds,
-    p50Us: null,
-    p99Us: null,
-    p999Us: null,
     cpuUsPerOp: cpuUs,
-    driverCpu: null,
     writtenPerByte: null,
   }));
 }

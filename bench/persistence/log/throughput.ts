@@ -6,10 +6,9 @@
  * Redis syncs before it sends any response of an iteration of its event loop. Orlop syncs on
  * another thread and does not delay plain reads, so its lead grows with the time of a sync.
  */
-import { mkdtempSync, rmSync } from 'node:fs';
-import { join } from 'node:path';
 import { mergeHistograms, percentilesOf } from '../../../src/cli/bench/latencies.js';
 import { type Binary, ORLOP } from '../../lib/binaries.js';
+import { type Defer, temporaryDirectory } from '../../lib/cleanup.js';
 import type { RunResult } from '../../lib/driver/messages.js';
 import { DriverProcess } from '../../lib/driverProcess.js';
 import { median, medianRatio, metricCells, table } from '../../lib/report.js';
@@ -89,57 +88,55 @@ interface Runner {
 export async function benchThroughput(
   comparison: Comparison,
   settings: LogSettings,
+  defer: Defer,
 ): Promise<LogRow[]> {
-  const root = mkdtempSync(join(settings.dir, 'orlop-bench-'));
   const runners: Runner[] = [];
-  try {
-    for (const subject of comparison.subjects) {
-      runners.push(await startRunner(root, comparison, subject, settings));
-    }
-    const rounds = await measure(runners, comparison, settings);
-    return report(comparison, rounds, settings);
-  } finally {
-    for (const { driver, server } of runners) {
-      await driver.close();
-      await server.stop();
-    }
-    rmSync(root, { recursive: true, force: true });
+  for (const subject of comparison.subjects) {
+    runners.push(await startRunner(comparison, subject, settings, defer));
   }
+  const rounds = await measure(runners, comparison, settings);
+  return report(comparison, rounds, settings);
 }
 
 async function startRunner(
-  root: string,
   { connections, syncMs }: Comparison,
   subject: Subject,
-  { threads, keys, flags, print }: LogSettings,
+  { dir, threads, keys, flags, print }: LogSettings,
+  defer: Defer,
 ): Promise<Runner> {
   const { binary, fsync } = subject;
   const { system, path } = binary;
-  const directory = mkdtempSync(join(root, `${system}-`));
+  const directory = temporaryDirectory(defer, dir);
   const options = { path, threads, startTimeoutMs: START_TIMEOUT_MS };
   // Preload under `everysec` for speed; a restart under `always` then recovers the keys.
   const loading = fsync && { data: { directory, fsync: 'everysec' } as const, flags };
-  const server = await Server.start(system, { ...options, ...loading });
+  const server = await Server.start(system, { ...options, ...loading }, defer);
   print(`${nameOf(subject)}: storing ${keys} keys and reading them back`);
   await preload(server, keys);
-  if (fsync !== 'always') return { subject, server, driver: await openDriver(server, connections) };
+  if (fsync !== 'always')
+    return { subject, server, driver: await openDriver(server, connections, defer) };
   await server.stop();
-  const env = syncMs === undefined ? {} : slowSync(root, syncMs);
-  const restarted = await Server.start(system, {
-    ...options,
-    data: { directory, fsync },
-    flags,
-    env,
-  });
-  return { subject, server: restarted, driver: await openDriver(restarted, connections) };
+  const env = syncMs === undefined ? {} : slowSync(temporaryDirectory(defer, dir), syncMs);
+  const restarted = await Server.start(
+    system,
+    {
+      ...options,
+      data: { directory, fsync },
+      flags,
+      env,
+    },
+    defer,
+  );
+  return { subject, server: restarted, driver: await openDriver(restarted, connections, defer) };
 }
 
 /** Starts a driver connected to `server`. */
 export function openDriver(
   { system, port, pid }: Server,
   connections: number,
+  defer?: Defer,
 ): Promise<DriverProcess> {
-  return DriverProcess.open({ system, port, pid, connections });
+  return DriverProcess.open({ system, port, pid, connections }, defer);
 }
 
 /** Stores `keys` keys using a temporary driver. */

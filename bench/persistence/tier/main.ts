@@ -3,14 +3,14 @@
  * with ten times as much data as fits; one of them has an SSD tier. It measures reads of hot keys
  * that both have in memory, and uniform reads from the tier with a warm and a cold page cache.
  */
-
 import { spawnSync } from 'node:child_process';
-import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
+import { readdirSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Command } from 'commander';
 import { seededRandom } from '../../../src/base/random.js';
 import { percentilesOf } from '../../../src/cli/bench/latencies.js';
+import { type Defer, temporaryDirectory, withCleanup } from '../../lib/cleanup.js';
 import {
   createPrinter,
   positiveInteger,
@@ -30,7 +30,7 @@ import {
   usText,
   writeReport,
 } from '../../lib/report.js';
-import { Server } from '../../lib/servers.js';
+import { getJson, Server } from '../../lib/servers.js';
 import { type ReadResult, TierLoad } from './load.js';
 import { benchTierWrites } from './writeAmplification.js';
 
@@ -70,16 +70,21 @@ interface Measured {
   readonly cpuUs: number;
 }
 
-async function openTarget(flags: Flags, tiered: boolean): Promise<Target> {
-  const directory = mkdtempSync(join(flags.dir, 'orlop-tier-'));
+async function openTarget(flags: Flags, tiered: boolean, defer: Defer): Promise<Target> {
+  const directory = temporaryDirectory(defer, flags.dir);
   const tier = ['--tier', `ssd:${flags.memory * DATA_TO_MEMORY * 2}mb`];
-  const server = await Server.start('orlop', {
-    threads: 1,
-    memoryMb: flags.memory,
-    data: { directory, fsync: 'everysec' },
-    flags: ['--max-value', '1mb', '--data-file-size', '16mb', ...(tiered ? tier : [])],
-  });
+  const server = await Server.start(
+    'orlop',
+    {
+      threads: 1,
+      memoryMb: flags.memory,
+      data: { directory, fsync: 'everysec' },
+      flags: ['--max-value', '1mb', '--data-file-size', '16mb', ...(tiered ? tier : [])],
+    },
+    defer,
+  );
   const load = await TierLoad.open(server.port, SOCKETS, flags.value);
+  defer(() => load.close());
   return { server, load, directory };
 }
 
@@ -113,8 +118,7 @@ function rowOf(scenario: string, all: readonly Measured[]): Row {
 
 /** The number of reads a node has served from its tier. */
 async function tierHitsOf({ server }: Target): Promise<number> {
-  const response = await fetch(`http://127.0.0.1:${server.port}/v1/stats`);
-  return ((await response.json()) as { tier: { hits: number } }).tier.hits;
+  return (await getJson<{ tier: { hits: number } }>(server, '/v1/stats')).tier.hits;
 }
 
 type Print = (text: string) => void;
@@ -122,37 +126,29 @@ type Print = (text: string) => void;
 const random = seededRandom(7);
 const below = (limit: number) => (): number => random.below(limit);
 
-async function run(flags: Flags, print: Print): Promise<Row[]> {
+async function run(flags: Flags, print: Print, defer: Defer): Promise<Row[]> {
   const bytes = flags.value + KEY_BYTES + RECORD_EXTRA_BYTES;
   const keys = Math.floor((flags.memory * MIB * DATA_TO_MEMORY) / bytes);
   const hot = Math.floor((keys / DATA_TO_MEMORY) * HOT_SHARE);
-  const plain = await openTarget(flags, false);
-  const tiered = await openTarget(flags, true);
-  try {
-    print(`storing ${keys} keys with values of ${flags.value} bytes in ${flags.memory} MiB`);
-    for (const { load } of [plain, tiered]) {
-      await load.store(keys, PER_FRAME);
-      // Rewrite and read the hot keys, so that both nodes have them in memory.
-      await load.store(hot, PER_FRAME);
-      for (let pass = 0; pass < 3; pass++) await load.read(below(hot), PER_FRAME, 300);
-    }
-    const rows = [
-      ...(await readHot(plain, tiered, hot, flags, print)),
-      await readUniform(tiered, keys, 'cached', flags, print),
-      await readUniform(tiered, keys, 'uncached', flags, print),
-    ];
-    const lines = rows.map((row) => [row.scenario, ...metricCells(row)]);
-    print(
-      table(['reads', 'throughput', 'p50 µs', 'p99 µs', 'p99.9 µs', 'server CPU µs per op'], lines),
-    );
-    return rows;
-  } finally {
-    for (const { server, load, directory } of [plain, tiered]) {
-      load.close();
-      await server.stop();
-      rmSync(directory, { recursive: true, force: true });
-    }
+  const plain = await openTarget(flags, false, defer);
+  const tiered = await openTarget(flags, true, defer);
+  print(`storing ${keys} keys with values of ${flags.value} bytes in ${flags.memory} MiB`);
+  for (const { load } of [plain, tiered]) {
+    await load.store(keys, PER_FRAME);
+    // Rewrite and read the hot keys, so that both nodes have them in memory.
+    await load.store(hot, PER_FRAME);
+    for (let pass = 0; pass < 3; pass++) await load.read(below(hot), PER_FRAME, 300);
   }
+  const rows = [
+    ...(await readHot(plain, tiered, hot, flags, print)),
+    await readUniform(tiered, keys, 'cached', flags, print),
+    await readUniform(tiered, keys, 'uncached', flags, print),
+  ];
+  const lines = rows.map((row) => [row.scenario, ...metricCells(row)]);
+  print(
+    table(['reads', 'throughput', 'p50 µs', 'p99 µs', 'p99.9 µs', 'server CPU µs per op'], lines),
+  );
+  return rows;
 }
 
 /** Reads the first `hot` keys from the two nodes alternately. */
@@ -234,11 +230,11 @@ async function main(): Promise<void> {
   const print = createPrinter(flags.json);
   const { about } = startRun(print);
   if (flags.writesOnly) {
-    await benchTierWrites(flags.dir, flags.value, print);
+    await withCleanup((defer) => benchTierWrites(flags.dir, flags.value, print, defer));
     return;
   }
-  const rows = await run(flags, print);
-  await benchTierWrites(flags.dir, flags.value, print);
+  const rows = await withCleanup((defer) => run(flags, print, defer));
+  await withCleanup((defer) => benchTierWrites(flags.dir, flags.value, print, defer));
   writeReport('tier', rows, about);
   if (flags.json) process.stdout.write(rowsJson(rows));
 }

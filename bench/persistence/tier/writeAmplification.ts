@@ -3,10 +3,9 @@
  * recent ones, on a node whose memory and tier are full. The first half of the run reaches that
  * steady state; the second is measured.
  */
-import { mkdtempSync, rmSync } from 'node:fs';
-import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { seededRandom } from '../../../src/base/random.js';
+import { type Defer, temporaryDirectory } from '../../lib/cleanup.js';
 import { writtenBytesOf } from '../../lib/processDisk.js';
 import { Server } from '../../lib/servers.js';
 import { KEY_BYTES } from '../../lib/workload.js';
@@ -38,31 +37,26 @@ export async function benchTierWrites(
   root: string,
   valueBytes: number,
   print: (text: string) => void,
+  defer: Defer,
 ): Promise<number> {
-  const directory = mkdtempSync(join(root, 'orlop-tier-'));
+  const directory = temporaryDirectory(defer, root);
   const data = { directory, fsync: 'everysec' } as const;
-  const server = await Server.start('orlop', {
-    threads: 1,
-    memoryMb: MEMORY_MB,
-    data,
-    flags: FLAGS,
-  });
-  try {
-    const load = await TierLoad.open(server.port, SOCKETS, valueBytes);
-    const itemBytes = KEY_BYTES + valueBytes;
-    const nextKey = halfFresh(Math.floor(RECENT_BYTES / itemBytes));
-    const writes = Math.ceil(HALF_BYTES / itemBytes);
-    await load.write(nextKey, writes, PER_FRAME);
-    await sleep(SETTLE_MS);
-    const before = writtenBytesOf(server.pid);
-    await load.write(nextKey, writes, PER_FRAME);
-    await sleep(SETTLE_MS);
-    const ratio = (writtenBytesOf(server.pid) - before) / (writes * itemBytes);
-    load.close();
-    print(`bytes written per byte of user data with a tier: ${ratio.toFixed(2)}`);
-    return ratio;
-  } finally {
-    await server.stop();
-    rmSync(directory, { recursive: true, force: true });
-  }
+  const server = await Server.start(
+    'orlop',
+    { threads: 1, memoryMb: MEMORY_MB, data, flags: FLAGS },
+    defer,
+  );
+  const load = await TierLoad.open(server.port, SOCKETS, valueBytes);
+  const itemBytes = KEY_BYTES + valueBytes;
+  const nextKey = halfFresh(Math.floor(RECENT_BYTES / itemBytes));
+  const writes = Math.ceil(HALF_BYTES / itemBytes);
+  await load.write(nextKey, writes, PER_FRAME);
+  await sleep(SETTLE_MS);
+  const before = writtenBytesOf(server.pid);
+  await load.write(nextKey, writes, PER_FRAME);
+  await sleep(SETTLE_MS);
+  const ratio = (writtenBytesOf(server.pid) - before) / (writes * itemBytes);
+  load.close();
+  print(`bytes written per byte of user data with a tier: ${ratio.toFixed(2)}`);
+  return ratio;
 }

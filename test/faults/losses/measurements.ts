@@ -3,7 +3,7 @@ import { setTimeout as wait } from 'node:timers/promises';
 import type { RespCommand } from '../../support/respClient.js';
 import { until } from '../cluster/nodes.js';
 import { callOnce, PipelinedClient } from '../cluster/pipelinedClient.js';
-import { type Deployment, KEY, SERVERS } from './deployments.js';
+import { KEY, SERVERS, type Subject } from './deployments.js';
 
 const WRITES_PER_SECOND = { master: 1_000, replica: 50 };
 const IN_FLIGHT_MAX = 50;
@@ -57,7 +57,7 @@ class Writer {
 const othersThan = (n: number): number[] => SERVERS.filter((other) => other !== n);
 
 /** A fault of one server calls `hold` with it, and ends when that resolves. */
-type Fault = (it: Deployment, master: number, hold: (n: number) => Promise<void>) => Promise<void>;
+type Fault = (it: Subject, master: number, hold: (n: number) => Promise<void>) => Promise<void>;
 
 const cutOff: Fault = async ({ network }, n, hold) => {
   network.partition([[n], othersThan(n)]);
@@ -67,9 +67,9 @@ const cutOff: Fault = async ({ network }, n, hold) => {
 
 export const FAULTS = {
   crash: async (it, master, hold) => {
-    await it.stop(master, 'SIGKILL');
+    await it.kill(master, 'SIGKILL');
     await hold(master);
-    await it.start(master);
+    await it.restart(master);
   },
   'cut-master': cutOff,
   'cut-replica': (it, master, hold) => cutOff(it, (master + 1) % SERVERS.length, hold),
@@ -81,12 +81,12 @@ export const FAULTS = {
   // The server with the oldest data is the first to return.
   'stop-all': async (it, master) => {
     const order = [master, ...othersThan(master)];
-    for (const n of order) await it.stop(n, 'SIGTERM').then(() => wait(STAGGER_MS));
-    for (const n of order) await it.start(n).then(() => wait(STAGGER_MS));
+    for (const n of order) await it.kill(n, 'SIGTERM').then(() => wait(STAGGER_MS));
+    for (const n of order) await it.restart(n).then(() => wait(STAGGER_MS));
   },
   'crash-all': async (it) => {
-    await Promise.all(SERVERS.map((n) => it.stop(n, 'SIGKILL')));
-    await Promise.all(SERVERS.map((n) => it.start(n)));
+    await Promise.all(SERVERS.map((n) => it.kill(n, 'SIGKILL')));
+    await Promise.all(SERVERS.map((n) => it.restart(n)));
   },
 } satisfies Record<string, Fault>;
 
@@ -98,16 +98,16 @@ export interface Loss {
 }
 
 /** Clients beside every server push to one list. A replica of Redis refuses them. */
-export async function measureLoss(deployment: Deployment, fault: Fault): Promise<Loss> {
-  const { database } = deployment;
-  const master = await deployment.settle();
+export async function measureLoss(subject: Subject, fault: Fault): Promise<Loss> {
+  const { database } = subject;
+  const master = await subject.settle();
   const writers = SERVERS.map((server) => {
     const rate = WRITES_PER_SECOND[server === master ? 'master' : 'replica'];
     return new Writer(server, database, rate, (n) => ['RPUSH', KEY, `${server}.${n}`]);
   });
   await wait(WARM_UP_MS);
   let pauseMs: number | undefined;
-  await fault(deployment, master, async (victim) => {
+  await fault(subject, master, async (victim) => {
     const startMs = performance.now();
     const others = writers.filter(({ server }) => server !== victim);
     const resumed = (): number[] =>
@@ -120,7 +120,7 @@ export async function measureLoss(deployment: Deployment, fault: Fault): Promise
   });
   await wait(STAGGER_MS);
   await Promise.all(writers.map((writer) => writer.stop()));
-  const list = await callOnce(await deployment.settle(), ['LRANGE', KEY, 0, -1], database);
+  const list = await callOnce(await subject.settle(), ['LRANGE', KEY, 0, -1], database);
   if (!Array.isArray(list)) throw new Error(`the list cannot be read: ${list}`);
   const kept = new Set(list);
   const acked = writers.flatMap((writer) => writer.acked.map(({ n }) => `${writer.server}.${n}`));
@@ -128,20 +128,20 @@ export async function measureLoss(deployment: Deployment, fault: Fault): Promise
 }
 
 /** Freezes the master again and again, and counts the acknowledged writes that no replica has. */
-export async function sampleUnreplicated(deployment: Deployment): Promise<number[]> {
-  const master = await deployment.settle();
+export async function sampleUnreplicated(subject: Subject): Promise<number[]> {
+  const master = await subject.settle();
   const rate = WRITES_PER_SECOND.master;
-  const writer = new Writer(master, deployment.database, rate, (n) => ['SET', KEY, n]);
+  const writer = new Writer(master, subject.database, rate, (n) => ['SET', KEY, n]);
   const samples: number[] = [];
   await wait(WARM_UP_MS);
   while (samples.length < SAMPLES) {
     await wait(300 + 100 * Math.random());
-    deployment.signal(master, 'SIGSTOP');
+    subject.signal(master, 'SIGSTOP');
     await wait(SAMPLE_FREEZE_MS);
-    const copies = await Promise.all(othersThan(master).map((n) => deployment.readCopy(n)));
+    const copies = await Promise.all(othersThan(master).map((n) => subject.readCopy(n)));
     if (!copies.every((copy) => copy > 0)) throw new Error('a replica cannot be read');
     samples.push(writer.acked.filter(({ n }) => n > Math.max(...copies)).length);
-    deployment.signal(master, 'SIGCONT');
+    subject.signal(master, 'SIGCONT');
   }
   await writer.stop();
   return samples;
