@@ -49,20 +49,24 @@ it('a write at another owner wins over the last one of a master whose clock was 
   expect([...'abc'].map((id) => fleet.node(id).peek(key).value)).toEqual(Array(3).fill('second'));
 });
 
-it('a node whose link fails while it passes on a probe reports that the target is down', () => {
+it('a node that passes on probes reports their target as down once it cannot connect again', () => {
   const fleet = new Fleet('abc');
   const { world } = fleet;
   const { forwarder, view } = fleet.node('b');
   const probe = indirectRequest('a', requestFrame({ id: 0, opcode: OP_GET, key: 'k' }));
   const statuses: (number | undefined)[] = [];
+  const sendProbe = (): void => {
+    forwarder?.request(view.memberOf('c') as Member, probe, Number.POSITIVE_INFINITY, (response) =>
+      statuses.push(response?.status),
+    );
+    world.run(10);
+  };
   world.host('a').pause(SECOND_MS);
-  forwarder?.request(view.memberOf('c') as Member, probe, Number.POSITIVE_INFINITY, (response) =>
-    statuses.push(response?.status),
-  );
-  world.run(10);
+  sendProbe();
   fleet.kill('a');
-  world.run(10);
-  expect(statuses).toEqual([STATUS.NO_MASTER]);
+  world.run(30);
+  sendProbe();
+  expect(statuses).toEqual([STATUS.NOT_MASTER, STATUS.NO_MASTER]);
 });
 
 it('a write that a frozen owner has not answered is not repeated, and undoes no later one', () => {

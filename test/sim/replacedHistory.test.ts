@@ -62,6 +62,12 @@ it('excuses another region until it reports no lag', () => {
   expect([500, 5_000].map((ms) => isAllowed(steps, [], [ms]))).toEqual([true, false]);
 });
 
+it('excuses no write of a process that is killed or frozen right after its answer', () => {
+  const mayBeLost = (kind: Outage['kind']) =>
+    isAllowed([OLD, DELETE, READ], [{ kind, nodes: ['a'], fromMs: 1_002 }]);
+  expect([mayBeLost('cut'), mayBeLost('kill'), mayBeLost('freeze')]).toEqual([true, false, false]);
+});
+
 it('excuses a write that was lost with a disk before any other node had it', () => {
   const mayBeLost = (kind: Outage['kind'], fromMs: number) =>
     isAllowed([OLD, DELETE, READ], [{ kind, nodes: ['a'], fromMs, untilMs: 5_000 }]);

@@ -147,11 +147,7 @@ export class Dispatcher {
   constructor(deps: DispatcherDeps) {
     this.#deps = deps;
     const { view, progress, calls, health } = deps;
-    // A client that chooses its owners has given up on the master too, as a second witness.
-    const isDown: RouteDeps['isDown'] = (member, { choosesOwners }) => {
-      const verdict = health.verdictOn(member);
-      return verdict === 'down' || (verdict === 'doubtful' && choosesOwners);
-    };
+    const isDown = (member: Member): boolean => health.verdictOn(member) === 'down';
     this.#routeDeps = { view, progress, calls, isDown, reachable: this.#reachable };
     const ownerSets = new OwnerSets(deps);
     this.#ownerSets = ownerSets;

@@ -11,8 +11,9 @@
  *                                  └ none does ─▶ down ─▶ doubtful, until it has the writes ─▶ up
  *                                                         that other owners took in its place
  *
- * A peer is `down` only once the measured spread of the members' clocks has passed, so that a write
- * at another owner wins over its last ones.
+ * A master that is still serving would miss the writes that another owner takes in its place. So a
+ * peer is `down` only once both members have failed to connect to it anew. The measured spread of
+ * the members' clocks must have passed too, so that such a write wins over the peer's last ones.
  */
 import { requestFrame } from '../../protocol/request.js';
 import type { Watermark } from '../../protocol/sessionToken.js';
@@ -70,7 +71,8 @@ interface MissedWrites {
 
 /** Any node that gets this request responds, and it changes nothing. */
 const PROBE = requestFrame({ id: 0, opcode: OP_GET, flags: FLAG_PEEK | FLAG_NO_VALUE, key: '?' });
-const PROBE_INTERVAL_MS = 100;
+/** By the last verdict. Requests are waiting while it is `doubtful`. */
+const PROBE_INTERVAL_MS = { doubtful: 10, indirect: 100, down: 100 };
 /** No write goes to another owner on an older verdict. */
 const VERDICT_MS = 1_000;
 /** After a long outage, the missed writes may need a repair, which must not stop all requests. */
@@ -84,6 +86,12 @@ export function canReach({ view, forwarder }: Links<'canReach'>, member: Member)
 /** Like `canReach` for a peer, but also false while its link is silent. */
 export function isResponsive({ view, forwarder }: Links<'isResponsive'>, peer: Member): boolean {
   return view.isAlive(peer.id) && forwarder.isResponsive(peer);
+}
+
+/** Whether a peer is dead, or a new connection to it has failed. A closed link proves nothing. */
+export function isGone(deps: Links<'canReach' | 'isReconnecting'>, peer: Member): boolean {
+  if (!deps.view.isAlive(peer.id)) return true;
+  return !deps.forwarder.canReach(peer) && !deps.forwarder.isReconnecting(peer);
 }
 
 /** A member that may still reach `target`, if that is alive. */
@@ -165,7 +173,7 @@ export class PeerHealth {
     const nowMs = clock.monotonicMs();
     if (outage.verdict === 'down' && nowMs - outage.probedMs > VERDICT_MS)
       outage.verdict = 'doubtful';
-    if (nowMs - outage.probedMs >= PROBE_INTERVAL_MS && !outage.isProbing) {
+    if (nowMs - outage.probedMs >= PROBE_INTERVAL_MS[outage.verdict] && !outage.isProbing) {
       const intermediary = intermediaryFor(this.#deps, member);
       outage.probedMs = nowMs;
       outage.isProbing = intermediary !== undefined;
@@ -181,8 +189,8 @@ export class PeerHealth {
         });
       }
     }
-    // A write at another owner has to win over the peer's last ones, which that owner may lack.
-    return outage.verdict === 'down' && nowMs < outage.clocksPassedMs ? 'doubtful' : outage.verdict;
+    const isTooEarly = nowMs < outage.clocksPassedMs || forwarder.isReconnecting(member);
+    return outage.verdict === 'down' && isTooEarly ? 'doubtful' : outage.verdict;
   }
 
   /** Tells all threads that `executor` runs a write in place of its key's master. */

@@ -7,7 +7,7 @@
  *    2 GRACE_EXCEEDED  may hold keys deleted while it was offline (`StaleReplicaCheck`)
  *    4 CATCHING_UP     may have missed writes (`CatchUpGate`)
  *    8 REJOINING       has not completed its first repair since it started
- *   16 STARTING        may not know yet which members are alive; not reported to peers
+ *   16 STARTING        may not know who is alive, after a start or a pause; not reported to peers
  *   32 READ_ONLY       its disk is full or has failed, so it misses writes (`CatchUpGate`)
  *   64 OLD_TOPOLOGY    the disk had no space for the latest topology; implies READ_ONLY
  *  128 UNCONFIRMED     may belong to another cluster than its own (`Controller`); not reported
@@ -148,6 +148,11 @@ export class ReplicaState {
   /** At startup the cluster may have moved on, and the live members are not known yet. */
   markStarting(): void {
     this.#set(REJOINING | STARTING, true);
+  }
+
+  /** After a pause, the latest news of a member may be that it has left, although it is back. */
+  markResuming(): void {
+    this.#set(STARTING, true);
   }
 
   /** Called once the live members are known. */

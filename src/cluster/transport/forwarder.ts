@@ -96,8 +96,8 @@ interface PeerConnection {
   send: ((frame: Uint8Array) => void) | undefined;
   /** The checks in a row that have found responses due, and none received. */
   quietChecks: number;
-  /** As last reported to `onLinkChange`. */
-  state: 'connecting' | 'up' | 'silent' | 'failed';
+  /** As last reported to `onLinkChange`. A link is `lost` until its next attempt to connect ends. */
+  state: 'connecting' | 'up' | 'silent' | 'lost' | 'failed';
 }
 
 /** How often deadlines are checked. */
@@ -161,6 +161,11 @@ export class Forwarder {
   isResponsive(member: Member): boolean {
     const { link, state } = this.#peerFor(member);
     return !link.failed && state !== 'silent' && !this.#deps.isUnreachable?.(member.id);
+  }
+
+  /** Whether a link has closed, and has not been tried again. Its member may well be serving. */
+  isReconnecting(member: Member): boolean {
+    return this.#peerFor(member).state === 'lost';
   }
 
   /** The run id with which a member last connected. It changes with every start. */
@@ -318,7 +323,7 @@ export class Forwarder {
           this.#flush(peer);
         },
         onDown: () => {
-          this.#setState(peer, 'failed');
+          this.#setState(peer, peer.send === undefined ? 'failed' : 'lost');
           this.#failPending(peer);
         },
         onResponses: (responses) => this.#onResponses(peer, responses),

@@ -144,26 +144,19 @@ export class ReplacedCheck {
     await deployment.sleep(20);
     for (const key of keys) clients.set(pick(this.#random, others), key);
     await deployment.sleep(20);
-    // The origin is cut off until it has connected again.
-    this.#beginOutage('cut', [origin]);
     for (const id of others) deployment.resetLinksTo(id);
     await this.#undo('freeze', [origin]);
     await deployment.sleep(2 * deployment.lagMs);
     await this.#settle();
   }
 
-  #beginOutage(fault: Fault, nodes: readonly string[]): Outage {
+  async #inject(fault: Fault, nodes: readonly string[]): Promise<Outage> {
     const { regions, nowMs: fromMs } = this.#deployment;
     const region = regions.findIndex((ids) => ids.includes(nodes[0] as string));
     const members = regions[region]?.length ?? 0;
     const outage = { kind: fault, nodes, region, members, fromMs, untilMs: Infinity };
     this.#note(fault, nodes);
     this.history.outages.push(outage);
-    return outage;
-  }
-
-  async #inject(fault: Fault, nodes: readonly string[]): Promise<Outage> {
-    const outage = this.#beginOutage(fault, nodes);
     if (fault !== 'cut') for (const id of nodes) this.#down.add(id);
     await this.#await(this.#deployment.inject(fault, nodes));
     return outage;
@@ -269,9 +262,8 @@ export class ReplacedCheck {
     if (serving.length > 0 && (isThorough || this.#happens(0.35))) {
       const ids = pick(this.#random, serving);
       const outage = await this.#restart(isThorough ? ids : this.#drawNodes(ids));
-      // After a crash, a node is not ready until all other owners are back. A thawed node first
-      // learns that the others have left, and is cut off until it hears of their return.
-      if (outage.kind === 'stop' && fault !== 'freeze' && this.#happens(0.7)) {
+      // After a crash, a node is not ready until all other owners are back.
+      if (outage.kind === 'stop' && this.#happens(0.7)) {
         await this.#waitWhile(() => deployment.findUnready(ids));
         outage.untilMs = deployment.nowMs;
       }

@@ -105,13 +105,13 @@ export class History {
   }
 
   /**
-   * A node that is away has not survived, until it is back with what it had. Its log keeps every
-   * acknowledged write through a kill, so only the loss of a disk loses one for good.
+   * A node that is away has not survived, until it is back with what it had. A write leaves its
+   * process before the answer does, so only a lost machine or a cut can stop it on its way.
    */
   #isLost(write: Operation, reader: Operation): boolean {
     const now = this.#outagesDuring({ ...reader, region: write.region });
     const isInTransit = ({ kind, region, fromMs }: Outage): boolean =>
-      kind !== 'stop' &&
+      (kind === 'wipe' || kind === 'cut') &&
       region === write.region &&
       write.sentMs <= fromMs &&
       fromMs < write.endedMs + this.#timing.lagMs;

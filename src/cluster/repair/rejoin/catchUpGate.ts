@@ -26,7 +26,7 @@ export interface CatchUpGateDeps extends Pick<NodeContext, 'clock' | 'view' | 'p
   readonly hasUnsavedTopology?: (() => boolean) | undefined;
 }
 
-/** For this long after startup, gossip may not have found any live member yet. */
+/** For this long after a start or a pause, gossip may not have found the live members yet. */
 const STARTUP_MS = 3_000;
 /** After a crash, the link is down for less than this many failure timeouts until gossip agrees. */
 const BROKEN_LINK_TIMEOUTS = 3;
@@ -42,6 +42,7 @@ export class CatchUpGate {
   readonly #state: ReplicaState;
   readonly #record: RepairRecord;
   readonly #startMs: number;
+  #resumedMs = Number.NEGATIVE_INFINITY;
   #tickMs = Number.POSITIVE_INFINITY;
 
   constructor(deps: CatchUpGateDeps) {
@@ -59,7 +60,11 @@ export class CatchUpGate {
       this.#checkLinks(deps.clock.monotonicMs());
       this.#checkSingleNode();
     });
-    deps.view.onLiveness(() => this.#checkLinks(deps.clock.monotonicMs()));
+    deps.view.onLiveness(() => {
+      // The gossip that has queued up during a pause may be handled before the next tick.
+      this.#checkPause(deps.clock.monotonicMs());
+      this.#checkLinks(deps.clock.monotonicMs());
+    });
     this.#checkSingleNode();
   }
 
@@ -117,13 +122,25 @@ export class CatchUpGate {
 
   /** Must be called continually, because a gap counts as a pause. `nowMs` is monotonic. */
   tick(nowMs: number): void {
-    const wasPaused = nowMs - this.#tickMs > FAILURE_TIMEOUT_MS;
+    this.#checkPause(nowMs);
     this.#tickMs = nowMs;
-    if (wasPaused || this.#state.isReadOnly || this.#deps.view.isInMinority) this.#restart(nowMs);
+    if (this.#state.isReadOnly || this.#deps.view.isInMinority) this.#restart(nowMs);
     this.#checkLinks(nowMs);
     this.#checkDisk();
     this.#forgetMissed(nowMs);
     if (this.#state.mayBeStale || this.#state.isStarting) this.#evaluate(nowMs);
+  }
+
+  /**
+   * A node that is cut off serves its own copies. After a pause it must not conclude that it is
+   * until gossip has had the time to find the members again.
+   */
+  #checkPause(nowMs: number): void {
+    if (nowMs - this.#tickMs <= FAILURE_TIMEOUT_MS) return;
+    this.#tickMs = nowMs;
+    this.#resumedMs = nowMs;
+    this.#state.markResuming();
+    this.#restart(nowMs);
   }
 
   /** Starts catching up, whatever was repaired before the monotonic time `nowMs`. */
@@ -162,8 +179,8 @@ export class CatchUpGate {
 
   #evaluate(nowMs: number): void {
     const { view, links } = this.#deps;
-    if (view.livePeerIds.length > 0 || nowMs - this.#startMs > STARTUP_MS)
-      this.#state.markStarted();
+    const hasFoundMembers = view.hasMajority || nowMs - this.#startMs > STARTUP_MS;
+    if (hasFoundMembers && nowMs - this.#resumedMs > STARTUP_MS) this.#state.markStarted();
     const isDiscovering = nowMs - this.#record.absenceMs < DISCOVERY_MS;
     const isDone = (id: string): boolean => {
       // A demoted member behind a broken link is like one that is down.

@@ -11,7 +11,7 @@ import { OP_AWAIT_TURN } from '../../../protocol/wire.js';
 import type { Member } from '../../../topology/topology.js';
 import type { PendingRequest } from '../../transport/forwarder.js';
 import { DEFAULT_TIMEOUT_MS } from '../keyRequest.js';
-import { canReach, intermediaryFor, isResponsive } from '../peerHealth.js';
+import { canReach, intermediaryFor, isGone, isResponsive } from '../peerHealth.js';
 import type { ReplicaAccess } from '../quorum/quorumRead.js';
 import { hasUnknownOutcome, type LostResponseDeps } from './lostResponse.js';
 import { indirectRequest, prefixFor } from './peerRequests.js';
@@ -33,7 +33,7 @@ export function forwardRequest(
 
 /**
  * Passes on the request in a peer's INDIRECT, and responds with the target's response. A request
- * that has not run gets NO_MASTER if this node's link has failed too, and else NOT_MASTER.
+ * that has not run gets NO_MASTER if this node cannot connect either, and else NOT_MASTER.
  */
 export function handleIndirect(
   deps: Deps &
@@ -54,13 +54,13 @@ export function handleIndirect(
     deliver(session, responseMessage({ id, opcode, status }));
   const target = view.memberOf(Buffer.from(reader.key()).toString('latin1'));
   if (!isValid) reject(STATUS.BAD_REQUEST);
-  else if (!target || target.id === view.self || !canReach(deps, target)) reject(STATUS.NO_MASTER);
+  else if (!target || target.id === view.self || isGone(deps, target)) reject(STATUS.NO_MASTER);
   else if (!isResponsive(deps, target)) reject(STATUS.NOT_MASTER);
   else {
     const callback: PendingRequest['callback'] = (response, isUnsent) => {
       if (response !== undefined) deliver(session, responseWithId(id, response));
       else if (hasUnknownOutcome(deps, bytes, isUnsent)) reject(STATUS.OUTCOME_UNKNOWN);
-      else reject(canReach(deps, target) ? STATUS.NOT_MASTER : STATUS.NO_MASTER);
+      else reject(isGone(deps, target) ? STATUS.NO_MASTER : STATUS.NOT_MASTER);
     };
     const untilMs = clock.monotonicMs() + (deadlineMs || DEFAULT_TIMEOUT_MS);
     const pending = { id: 0, deadlineMs: untilMs, isLongPoll: opcode === OP_AWAIT_TURN, callback };

@@ -9,9 +9,9 @@
  * that it does not serve as the master, and changes nothing.
  *
  * INDIRECT has the third node's name as its key, and one request as its value. That request's
- * response returns under the id of the INDIRECT. It is NO_MASTER if the receiver's link has failed
- * too, OUTCOME_UNKNOWN if a write gets no response, and NOT_MASTER if the link is silent or a read
- * gets none.
+ * response returns under the id of the INDIRECT. It is NO_MASTER if the receiver cannot connect
+ * either, OUTCOME_UNKNOWN if a write gets no response, and NOT_MASTER if the link is silent or has
+ * only just closed, or if a read gets none.
  */
 
 import { requestFrame } from '../../../protocol/request.js';

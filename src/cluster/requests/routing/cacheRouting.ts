@@ -57,7 +57,7 @@ export type Route =
 export interface MultiMasterDeps extends Pick<NodeContext, 'view' | 'progress'> {
   readonly calls?: Pick<Pipeline['calls'], 'isPlain' | 'isBlind'>;
   /** Whether no link reaches a member that gossip may still report alive (`peerHealth.ts`). */
-  readonly isDown?: (member: Member, session: RoutedRequest['session']) => boolean;
+  readonly isDown?: (member: Member) => boolean;
   /** Filters out the owners that cannot be reached. */
   readonly reachable: (owners: readonly Member[]) => Member[];
 }
@@ -95,14 +95,10 @@ export function lacksMaster(
 /** Whether a request that is meant for its master may run on any owner now. */
 function mayRunAnywhere(deps: MultiMasterDeps, request: MultiMasterRequest): boolean {
   const { view, progress, calls, isDown } = deps;
-  const { session, opcode, flags, key } = request;
+  const { opcode, flags, key } = request;
   const master = view.masterOf(key);
   if (master && !view.hasLostMaster(key) && !lacksMaster(view, progress, key))
-    return (
-      isDown?.(master, session) === true &&
-      !!request.bytes &&
-      calls?.isBlind(request.bytes) === true
-    );
+    return isDown?.(master) === true && !!request.bytes && calls?.isBlind(request.bytes) === true;
   // The route table has no bytes, and asks only about native commands.
   return request.bytes ? calls?.isPlain(request.bytes) === true : !isReadModifyWrite(opcode, flags);
 }
