@@ -33,7 +33,8 @@ const OUTAGE_CODES = [
   'UNAVAILABLE',
 ];
 
-const isFinal = (error: unknown): boolean => FINAL_CODES.includes((error as OrlopError)?.code);
+export const isFinal = (error: unknown): boolean =>
+  FINAL_CODES.includes((error as OrlopError)?.code);
 export const isOutage = (error: unknown): boolean =>
   OUTAGE_CODES.includes((error as OrlopError)?.code);
 
@@ -60,7 +61,7 @@ export class Backlog {
   }
 
   /** Keeps `invalidate` for later, unless `error` shows that it cannot succeed. */
-  add(name: string, invalidate: Invalidation, error: unknown): void {
+  add(name: string, invalidate: Invalidation, error?: unknown): void {
     if (this.#items.size >= MAX_NAMES || this.#items.has(EVERYTHING)) this.addEverything(error);
     else if (!isFinal(error)) this.#keep(name, invalidate);
   }

@@ -15,6 +15,7 @@
 import { systemClock } from '../base/clock.js';
 import { ignore } from '../base/ignore.js';
 import { systemRandom } from '../base/random.js';
+import { isFinal } from './backlog.js';
 import type { KeyNamespace } from './keyNamespace.js';
 import { type LastRevalidation, RevalidationLog } from './nextRevalidationLog.js';
 
@@ -142,6 +143,8 @@ export class Revalidations {
   readonly #log: RevalidationLog;
   /** The latest revalidations that this process has made or read, by name, the oldest first. */
   readonly #remembered = new Map<string, Revalidation>();
+  /** The records that the cache has refused for good. Once it is full, it stands for all. */
+  readonly #refused = new Set<string>();
 
   constructor(keys: KeyNamespace) {
     this.#keys = keys;
@@ -181,7 +184,8 @@ export class Revalidations {
   }
 
   async #find(name: string): Promise<Revalidation | undefined> {
-    if (this.#keys.backlog.has(name)) return UNDELIVERED;
+    const isRefused = this.#refused.has(name) || this.#refused.size === MAX_REMEMBERED;
+    if (isRefused || this.#keys.backlog.has(name)) return UNDELIVERED;
     const found = await this.#keys.client.getWithMeta<Revalidation>(this.#keys.key(name));
     // The expiry of a record that is in use would void all of its entries at once.
     if (found !== undefined && (found.ttlMs ?? 0) < MAX_TTL_MS / 2) {
@@ -198,7 +202,7 @@ export class Revalidations {
     return old ?? value;
   }
 
-  /** If this fails, the tags are misses in this process until a repetition has succeeded. */
+  /** If this fails, the tags are misses in this process until a later attempt has succeeded. */
   async revalidate(tags: readonly string[], durations?: Durations): Promise<void> {
     const staleMs = durations === undefined ? 0 : (durations.expire ?? Infinity) * 1000;
     const expiresAtMs = systemClock.nowMs() + staleMs;
@@ -209,9 +213,17 @@ export class Revalidations {
     try {
       await this.#deliver(expiries);
     } catch (error) {
-      for (const expiry of expiries) {
-        this.#keys.backlog.add(expiry[0], () => this.#deliver([expiry]), error);
-      }
+      // Each tag is repeated alone, whatever the error, because it may concern only another one.
+      for (const expiry of expiries) this.#keys.backlog.add(expiry[0], () => this.#repeat(expiry));
+      throw error;
+    }
+  }
+
+  async #repeat(expiry: Expiry): Promise<void> {
+    try {
+      await this.#deliver([expiry]);
+    } catch (error) {
+      if (isFinal(error) && this.#refused.size < MAX_REMEMBERED) this.#refused.add(expiry[0]);
       throw error;
     }
   }
@@ -224,6 +236,7 @@ export class Revalidations {
     const atMs = systemClock.nowMs();
     const names = expiries.map(([name]) => name);
     await Promise.all([this.#write(expiries, atMs), this.#log.add(names, atMs)]);
+    if (this.#refused.size < MAX_REMEMBERED) for (const name of names) this.#refused.delete(name);
   }
 
   async #write(expiries: readonly Expiry[], atMs: number): Promise<void> {

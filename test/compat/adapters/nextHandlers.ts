@@ -233,6 +233,27 @@ function describeUseCache(deployment: Deployment): void {
     expect((await keysOf(deployment.first)).join()).not.toContain('secret');
   });
 
+  it.each(['TIMEOUT', 'FORBIDDEN'])('misses after a revalidation has got %s', async (code) => {
+    const client = deployment.first.withSerializer('msgpack');
+    vi.spyOn(client, 'withSerializer').mockReturnValue(client);
+    const handler = create(client);
+    captureErrors();
+    await handler.set('key', Promise.resolve(entryOf('old')));
+    const write = vi.spyOn(client, 'setMany').mockRejectedValue({ code });
+    onTestFinished(() => void vi.restoreAllMocks());
+    await handler.updateTags(['a']);
+    expect(await handler.get('key', [])).toBeUndefined();
+    await expect.poll(() => write.mock.calls.length).toBeGreaterThan(1);
+    expect(await handler.get('key', [])).toBeUndefined();
+    write.mockRestore();
+    await handler.updateTags(['a']);
+    const renew = async () => {
+      await handler.set('key', Promise.resolve(entryOf('new')));
+      return textOf(await handler.get('key', []));
+    };
+    await expect.poll(renew).toBe('new');
+  });
+
   it('leaves soft tags to get, and logs instead of rejecting if the cache fails', async () => {
     const handler = create(await closedClient(deployment));
     await handler.refreshTags();
