@@ -23,8 +23,8 @@
  */
 import { CLEAR_ALL, CLEAR_TARGETS } from "../base/database";
 import {
-  FLOORS, H_CLEAR_VERSION, H_CLEAR_VERSIONS, H_COUNTS_TOUCHES, H_OBSERVED_VERSION,
-  H_TAKEOVER_VERSION, L_CLEAR_SEEN, L_NOW, L_VERSION_BEFORE_CLEAR, L_VERSION_MAX,
+  FLOORS, H_CLEAR_VERSION, H_CLEAR_VERSIONS, H_COUNTS_TOUCHES, H_HAS_REMOTES,
+  H_OBSERVED_VERSION, L_CLEAR_SEEN, L_NOW, L_VERSION_BEFORE_CLEAR, L_VERSION_MAX,
   VERSION_COUNTER_BITS, floorsAt, laneAt, laneBlock, lanes,
 } from "../base/layout";
 import { readExpiryHorizon } from "./expiryHorizon";
@@ -188,15 +188,14 @@ export function versionAfter(item: u32): u64 {
  * The version for changing only the expiry of `item`, which is alive. A node without replication
  * uses its clock, so that recovery counts a small item as recently written.
  *
- * A client's touch in a durable database `mustWin` over the writes of earlier masters, so it uses
- * the clock too. With remote clusters that would undo a delete which is still on its way. The host
- * then sets H_TAKEOVER_VERSION, which no earlier master has reached. The touch passes only that.
+ * A client's touch in a durable database uses the clock too, because only the master writes there.
+ * If damaged copies are merged, it then wins over an earlier master's unacknowledged write. With
+ * remote clusters there are other writers, and it would undo a delete that is still on its way.
  */
 @inline
-export function versionOfTouch(item: u32, mustWin: bool): u64 {
-  const least = mustWin ? atomic.load<u64>(H_TAKEOVER_VERSION) : 0;
-  if (step == 1 || (mustWin && least == 0)) return versionAfter(item);
-  return recordIssued(touched(max<u64>(itemVersion(item), least)));
+export function versionOfTouch(item: u32, isDurable: bool): u64 {
+  if (step == 1 || (isDurable && atomic.load<u32>(H_HAS_REMOTES) == 0)) return versionAfter(item);
+  return recordIssued(touched(itemVersion(item)));
 }
 
 /** The end of each room is left to touches that come faster than their places advance. */

@@ -17,7 +17,6 @@ import { coalesce } from '../base/coalesce.js';
 import { databaseOf, isInMask } from '../base/databases.js';
 import { invariant } from '../base/invariant.js';
 import { sleep, type Timer } from '../base/timers.js';
-import { firstVersionAt } from '../base/versionTime.js';
 import type { Config } from '../config/config.js';
 import type { DataLog } from '../persistence/dataLog.js';
 import { encryptedDevice, systemDevice } from '../persistence/disk/device.js';
@@ -178,8 +177,7 @@ export class Replicator {
       onPoll: (offsetsMs) => this.#clusterClock.observe(offsetsMs),
     });
     this.remotes = this.#createRemotes();
-    // A node without peers takes nothing over, and has no earlier master to win over.
-    if (this.remotes !== undefined) this.#noteTakeover(1);
+    if (this.remotes !== undefined) store.expectRemoteWrites();
     this.#fanOut = new FanOut({
       remotes: this.remotes,
       feeds: this.#feeds,
@@ -284,11 +282,6 @@ export class Replicator {
     store.setCountsTouches(highestCommonVersion(members) < FEATURES.orderedTouches);
   }
 
-  /** See `versionOfTouch` in the core. */
-  #noteTakeover(timeMs: number): void {
-    this.#deps.store.setTakeoverVersion(firstVersionAt(Math.floor(timeMs)));
-  }
-
   /** Must precede the first topology with a durable database. */
   connect(services: ClusterServices): void {
     this.#services = services;
@@ -310,7 +303,6 @@ export class Replicator {
       ...deps,
       ...(this.#services as ClusterServices),
       earlierTopology,
-      beforeServing: this.remotes && (() => this.#noteTakeover(deps.clock.nowMs())),
       pipeline: deps.pipeline(),
       client: this.repairs.client,
       clusterClear: this.clusterClear,

@@ -410,11 +410,6 @@ export class Arena {
     this.#raise(this.constant('H_UNDELIVERED_UNTIL') / 8, BigInt(untilMs));
   }
 
-  /** See `Store.setTakeoverVersion`. */
-  setTakeoverVersion(version: bigint): void {
-    this.#raise(this.constant('H_TAKEOVER_VERSION') / 8, version);
-  }
-
   /** See `Store.expiryHorizon`. */
   get expiryHorizon(): ExpiryHorizon {
     const word = Atomics.load(this.#longWord('H_EXPIRY_HORIZON'), 0);

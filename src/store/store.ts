@@ -3,8 +3,10 @@
  * opens the same lane in every arena, and a feed consumer reads each lane's feed in every arena. In
  * the common single-arena case, the arena's lanes are used directly.
  */
+
 import {
   type ClearVersions,
+  DATABASES,
   databaseOf,
   higherVersion,
   mergeClears,
@@ -15,6 +17,7 @@ import { InputError, messageOf } from '../base/errors.js';
 import { systemRandom } from '../base/random.js';
 import { formatSize } from '../base/sizes.js';
 import { SLOTS, slotOf } from '../base/slot.js';
+import { versionTimeMs } from '../base/versionTime.js';
 import {
   Arena,
   type ArenaHandle,
@@ -250,6 +253,34 @@ export class Store {
     return this.hasEvicted ? this.arenas.map(highestIn).reduce(higherVersion) : 0n;
   }
 
+  /**
+   * Whether the store has evicted anything for lack of room. Tombstones whose grace period has
+   * ended raise the watermarks too. Those of expiries may go early without counting as evictions.
+   */
+  hasEvictedEarly(nowMs: number): boolean {
+    const { policy, chain, forced } = this.stats().evicted;
+    const graceMs = this.constant('TOMBSTONE_GRACE_MS');
+    return (
+      policy + chain + forced > 0 || versionTimeMs(this.highestEvictedVersion) > nowMs - graceMs
+    );
+  }
+
+  /** The highest eviction watermark of any slot, followed by that of each database. */
+  get watermarks(): bigint[] {
+    const at = this.constant('H_DATABASE_WATERMARKS');
+    const byArena = this.arenas.map(
+      ({ handle }) => new BigUint64Array(handle.memory.buffer, at, DATABASES),
+    );
+    const ofDatabase = (_: unknown, n: number): bigint =>
+      byArena.map((versions) => versions[n] ?? 0n).reduce(higherVersion);
+    return [this.highestEvictedVersion, ...Array.from({ length: DATABASES }, ofDatabase)];
+  }
+
+  /** Makes absent keys count as evicted up to the `watermarks` of another store. */
+  adoptWatermarks([highest = 0n, ...byDatabase]: readonly bigint[]): void {
+    this.restoreVersions(0n, [], highest, byDatabase);
+  }
+
   /** Raises the eviction watermark of a key, as if that version had been evicted. */
   markEvicted(key: Uint8Array, version: bigint): void {
     for (const arena of this.arenas) arena.markEvicted(slotOf(key), databaseOf(key), version);
@@ -324,9 +355,9 @@ export class Store {
     for (const arena of this.arenas) arena.distrustRemoteCopies(untilMs);
   }
 
-  /** Lets touches in durable databases pass only this version, instead of following the clock. */
-  setTakeoverVersion(version: bigint): void {
-    for (const arena of this.arenas) arena.setTakeoverVersion(version);
+  /** From now on, touches in durable databases lose to later writes, as those in a cache do. */
+  expectRemoteWrites(): void {
+    for (const arena of this.arenas) Atomics.store(arena.headerWord('H_HAS_REMOTES'), 0, 1);
   }
 
   /** While this is on, a touch adds 1 to the version, as in releases before cluster version 3. */

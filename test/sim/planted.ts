@@ -529,14 +529,14 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
   },
   'recovery-skipped': {
     scenario: 'replication',
-    file: 'src/cluster/repair/rejoin/recoveryQuorum.js',
+    file: 'src/cluster/repair/rejoin/repairRecord.js',
     find: 'if (healthy > group.length - majority)',
     replace: 'if (true)',
     description: 'a wiped node serves quorum reads immediately',
   },
   'recovered-from-one': {
     scenario: 'replication',
-    file: 'src/cluster/repair/rejoin/recoveryQuorum.js',
+    file: 'src/cluster/repair/rejoin/repairRecord.js',
     find: 'if (healthy > group.length - majority)',
     replace: 'if (healthy > 0)',
     description: 'a wiped node finishes recovery after repairing from only one owner',

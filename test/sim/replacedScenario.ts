@@ -5,6 +5,7 @@
 import { ignore } from '../../src/base/ignore.js';
 import { type Random, seededRandom } from '../../src/base/random.js';
 import { KIB, MIB } from '../../src/base/sizes.js';
+import type { Flags } from '../../src/config/layers.js';
 import { limitsOf, routesToMaster } from '../../src/pipeline/sessions/limits.js';
 import { type Request, requestFrame } from '../../src/protocol/request.js';
 import type { StatusName } from '../../src/protocol/status.js';
@@ -38,7 +39,25 @@ const ROUNDS = 2;
 const [PLAIN, ROUTING] = ['native', 'native, routing'];
 const WATCH = requestFrame({ id: 0, opcode: OP_WATCH_TOPOLOGY, flags: FLAG_VERSION, version: 0n });
 
-class SimulatedDeployment implements Deployment {
+/** What a scripted test may choose in place of the seed. */
+interface Shape {
+  readonly sizes: readonly number[];
+  readonly replicas: number;
+  readonly policy: string;
+  readonly threads: number;
+  readonly hintMemoryBytes: number;
+  readonly flags?: Flags;
+}
+
+const drawShape = (random: Random): Shape => ({
+  sizes: pick(random, SIZES),
+  replicas: pick(random, [2, 3, 3]),
+  policy: pick(random, ['s3fifo', 'lru', 'fifo']),
+  threads: pick(random, [0, 0, 1]),
+  hintMemoryBytes: pick(random, HINT_BYTES),
+});
+
+export class SimulatedDeployment implements Deployment {
   readonly world: World;
   readonly regions: string[][];
   readonly replicas: number;
@@ -54,24 +73,22 @@ class SimulatedDeployment implements Deployment {
   readonly #open = new Map<() => void, string>();
   #readings = 0;
 
-  constructor(seed: number, random: Random) {
+  constructor(seed: number, shape: Shape) {
+    const { sizes, replicas, policy, threads, hintMemoryBytes } = shape;
     const world = new World(seed);
     this.world = world;
     this.#network = new TcpNetwork(world);
     Object.assign(world.network.conditions, { delayMs: 1, jitterMs: 2 });
-    const sizes: readonly number[] = pick(random, SIZES);
     this.regions = sizes.map((length) => Array.from({ length }, () => world.addHost().id));
-    this.replicas = pick(random, [2, 3, 3]);
-    const policy = pick(random, ['s3fifo', 'lru', 'fifo']);
-    const [threads, hintMemoryBytes] = [pick(random, [0, 0, 1]), pick(random, HINT_BYTES)];
+    this.replicas = replicas;
     this.#clusters = this.regions.map((members, n) => {
-      const flags = { policy, replicas: this.replicas, ...this.#flagsOfRegion(n) };
+      const flags = { policy, replicas, ...this.#flagsOfRegion(n), ...shape.flags };
       const site = { network: this.#network, members };
       const cluster = new SimulatedQueueCluster(world, flags, threads, site);
       return Object.assign(cluster, { limits: LIMITS, storeSize: STORE_SIZE, hintMemoryBytes });
     });
     this.lagMs = this.#first.lagMs;
-    this.note(JSON.stringify({ sizes, replicas: this.replicas, policy, threads, hintMemoryBytes }));
+    this.note(JSON.stringify(shape));
   }
 
   #flagsOfRegion(n: number) {
@@ -196,7 +213,7 @@ class SimulatedDeployment implements Deployment {
 
 export async function runReplaced(seed: number): Promise<Report> {
   const random = seededRandom(seed ^ 0x2f0b4c47);
-  const deployment = new SimulatedDeployment(seed, random);
+  const deployment = new SimulatedDeployment(seed, drawShape(random));
   const check = new ReplacedCheck(deployment, random);
   await deployment.undo('stop', deployment.regions.flat());
   const violations = await check.run(ROUNDS);

@@ -57,8 +57,6 @@ export interface DurableReplicationDeps
   readonly store: Pick<Store, 'openAllFeeds' | 'arenas'>;
   readonly clusterClear: Pick<ClusterClear, 'versions' | 'hasLocalClears'>;
   readonly rpc: Rpc;
-  /** Called at the end of a takeover, when no earlier master can write any more. */
-  readonly beforeServing?: (() => void) | undefined;
   readonly hasUnsavedTopology?: (() => boolean) | undefined;
   /** The lowest topology version in use by any thread of this node. */
   readonly topologyVersion: () => number;
@@ -510,10 +508,7 @@ export class DurableReplication {
       digest: term.digest,
       stamps: this.#stamps,
       shouldContinue: () => this.#term === term && !this.#isStopped,
-      onTakenOver: (takenOver) => {
-        this.#deps.beforeServing?.();
-        master.add(takenOver);
-      },
+      onTakenOver: (takenOver) => master.add(takenOver),
     });
     runTask(attempt(takeover.run()), () => {
       term.answered = takeover.answered;

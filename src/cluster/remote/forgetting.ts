@@ -10,6 +10,7 @@
  *
  * That includes what the member has written during the outage: nothing tells whether this cluster
  * wrote the key too. A cache that is not full removes nothing, and durable databases are exempt.
+ * A new owner of the key can do the same, because eviction watermarks move with the partitions.
  */
 import { clearVersionOf, databaseOf } from '../../base/databases.js';
 import { interrupt, type Task } from '../../base/task.js';
@@ -35,6 +36,11 @@ import type { Gap } from './gaps.js';
 export interface Doubt extends Readonly<Gap> {
   /** The mask of the databases that are durable on neither side. */
   readonly databases: number;
+  /**
+   * Whether this node has evicted a version from the time of the gap. If not, only touches can be
+   * missing, and the member serves its keys during the walk as it does during a resync.
+   */
+  readonly mustWithhold: boolean;
   /** Whether all remote owners of a key have lost writes. */
   readonly isShared: (key: Uint8Array) => boolean;
 }

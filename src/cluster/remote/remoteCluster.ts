@@ -9,12 +9,14 @@ import { ALL_DATABASES } from '../../base/databases.js';
 import { parseHostPort } from '../../base/hosts.js';
 import { routingSlotOf, SLOTS } from '../../base/slot.js';
 import { sumOf } from '../../base/sum.js';
+import { selectsNothing } from '../../pipeline/walk.js';
 import type { RemoteState } from '../../protocol/remoteStates.js';
 import { STATUS } from '../../protocol/status.js';
 import type { FeedReader } from '../../store/feedReader.js';
 import type { Store } from '../../store/store.js';
 import { type Member, membersOf, type Topology } from '../../topology/topology.js';
 import { ClusterView } from '../../topology/view.js';
+import { isAmong, selectByOwners } from '../repair/keySelection.js';
 import { ReadNotifier } from '../repair/readNotifier.js';
 import type { OutboxLimits } from '../replication/outbox.js';
 import { dividedOutboxLimits } from '../replication/peerState.js';
@@ -40,7 +42,7 @@ export interface RemoteClusterDeps
   readonly progress: Pick<ReplicationProgress, 'clocks' | 'wakeups' | 'replicaState'>;
   readonly store: ResyncDeps['store'] &
     GapsDeps['store'] &
-    Pick<Store, 'highestEvictedVersion' | 'distrustRemoteCopies'>;
+    Pick<Store, 'highestEvictedVersion' | 'hasEvictedEarly' | 'distrustRemoteCopies'>;
   readonly onRemoteTopology?: () => void;
   /** The memory for queued writes, over all members. */
   readonly queueBytes: number;
@@ -104,8 +106,10 @@ export class RemoteCluster {
   #rejectionLoggedMs = Number.NEGATIVE_INFINITY;
   #wasSeparated = false;
   #distrustedUntilMs = 0;
-  /** The peers that may hold a backlog for the remote cluster. */
+  /** The peers that may hold a backlog for the remote cluster, with their instance ids. */
   #writers: readonly string[] = [];
+  /** Whether this node gains partitions in the running migration. */
+  #isReceiving = false;
   /** After a crash, the monotonic time by which the members have to be connected. */
   #crashDeadlineMs: number;
 
@@ -119,6 +123,7 @@ export class RemoteCluster {
     const crashResyncMs = this.#gaps.hasCrashed ? CRASH_RESYNC_MS : Number.POSITIVE_INFINITY;
     this.#crashDeadlineMs = deps.clock.monotonicMs() + crashResyncMs;
     this.#checkWriters();
+    this.#checkPartitions();
     const forwarder = new Forwarder({ ...deps, self: () => `of ${deps.localName}` });
     this.notifier = new ReadNotifier({
       ...deps,
@@ -150,6 +155,7 @@ export class RemoteCluster {
       this.#resync.scheduleAll();
       this.#syncMembers();
       this.#checkWriters();
+      this.#checkPartitions();
     };
     this.#unsubscribes = [
       deps.view.onTopology(onLocalTopology),
@@ -161,9 +167,22 @@ export class RemoteCluster {
   #checkWriters(): void {
     const { view } = this.#deps;
     const { isPersistent } = this.#backlog.hintStore;
-    const writers = view.peerIds.filter((id) => isPersistent || view.isAlive(id));
-    if (this.#writers.some((id) => !writers.includes(id))) this.#loseBacklogs();
+    const peers = view.peers.filter(({ id }) => isPersistent || view.isAlive(id));
+    const writers = peers.map(({ id, instanceId }) => `${id} ${instanceId}`);
+    if (this.#writers.some((writer) => !writers.includes(writer))) this.#loseBacklogs();
     this.#writers = writers;
+  }
+
+  /** The previous owners of a partition may have lost its writes, and no longer check its keys. */
+  #checkPartitions(): void {
+    const { view } = this.#deps;
+    const gained = selectByOwners(
+      view,
+      ([holders, target]) => isAmong(target, view.self) && !isAmong(holders, view.self),
+    );
+    const isReceiving = !selectsNothing(gained);
+    if (this.#isReceiving && !isReceiving) this.#loseBacklogs();
+    this.#isReceiving = isReceiving;
   }
 
   /** A peer that is down by now cannot deliver its own backlog in time. */
@@ -180,16 +199,17 @@ export class RemoteCluster {
   }
 
   #doubtAbout(id: string): Doubt | undefined {
-    const { store, view } = this.#deps;
+    const { store, view, clock } = this.#deps;
     const gap = this.#gaps.get(id);
     if (gap === undefined || gap.lostUntilMs === 0 || gap.forgotten === gap.revision)
       return undefined;
-    // Without such an eviction, a resync tells the member of each lost write.
-    if (store.highestEvictedVersion < firstVersionOf(gap)) return undefined;
+    const mustWithhold = store.highestEvictedVersion >= firstVersionOf(gap);
+    // Without any eviction, a resync tells the member of each lost write.
+    if (!mustWithhold && !store.hasEvictedEarly(clock.nowMs())) return undefined;
     const isShared = (key: Uint8Array): boolean =>
       this.#ownerIdsOf(key).every((owner) => this.#gaps.isLost(owner));
     const databases = ALL_DATABASES & ~(this.#remoteView.durable | view.durable);
-    return { ...gap, databases, isShared };
+    return { ...gap, databases, mustWithhold, isShared };
   }
 
   #ownerIdsOf(key: Uint8Array): string[] {

@@ -40,7 +40,7 @@ export interface RemoteMemberDeps extends MemberStreamDeps {
   readonly onBacklogEnd: (id: string) => void;
   /** Undefined unless the member has yet to forget keys. */
   readonly doubtAbout: (id: string) => Doubt | undefined;
-  /** Called with each request to withhold them. */
+  /** Called regularly for as long as it has. */
   readonly onDoubt: (id: string) => void;
   readonly onRejected: (status: number) => void;
   /** Whether the remote cluster keeps the key in a durable database. */
@@ -301,7 +301,7 @@ export class RemoteMember extends MemberStream {
     this.#nextWithholdMs = nowMs + WITHHOLD_INTERVAL_MS;
     const doubt = doubtAbout(id);
     if (doubt === undefined) return;
-    this.#send(withholdRequest(doubt));
+    if (doubt.mustWithhold) this.#send(withholdRequest(doubt));
     onDoubt(id);
   }
 

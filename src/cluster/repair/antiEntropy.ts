@@ -128,7 +128,7 @@ export class RepairScheduler {
     this.client = client;
     this.#trees = trees;
     this.#checkpoints = checkpoints;
-    const forgetting = new Forgetting({ ...deps, client, earlierPeers: checkpoints.peers });
+    const forgetting = new Forgetting({ ...deps, client, record, earlierPeers: checkpoints.peers });
     this.#forgetting = forgetting;
     const parts = { client, trees, checkpoints, stats, forgetting };
     this.operations = new RepairOperations({ ...deps, ...parts });

@@ -7,18 +7,21 @@
  *   and a write for this node may have been lost since the last repair (`lostWrites.ts`)
  *   ─▶ drop the older keys that the peer lacks, unless an owner that has missed nothing has them
  *
- * The age of the evicted versions proves nothing, because a touch keeps the time of its value.
+ * The age of the evicted versions proves nothing, because a touch keeps the time of its value. The
+ * watermarks are all that is left of those writes, so they move with the partitions.
  *
  * Both conditions are rare together, and a cache that is not full meets neither. A dropped key
  * leaves no tombstone, because it may be valid. Keys are dropped before the repair counts, and so
  * before a node that catches up becomes a master or passes its keys on.
  */
+import { FEATURES } from '../../base/clusterVersion.js';
 import { all, interrupt, pause, type Task } from '../../base/task.js';
 import { versionTimeMs } from '../../base/versionTime.js';
 import { OFFERS, type Selection, selectsNothing, walk } from '../../pipeline/walk.js';
 import { STATUS } from '../../protocol/status.js';
 import type { Store } from '../../store/store.js';
-import { hasFeature } from '../../topology/versions.js';
+import { membersOf } from '../../topology/topology.js';
+import { highestCommonVersion } from '../../topology/versions.js';
 import type { HintBuffer } from '../replication/hints/hintBuffer.js';
 import type { LostWrites } from '../replication/lostWrites.js';
 import type { NodeContext } from '../replication/nodeContext.js';
@@ -33,13 +36,15 @@ import {
   versionOf,
 } from './batches.js';
 import { isAmong } from './keySelection.js';
+import type { RepairRecord } from './rejoin/repairRecord.js';
 import type { RepairClient } from './repairClient.js';
 import type { RepairResult } from './repairMessage.js';
 
 export interface ForgettingDeps extends Omit<NodeContext, 'random'> {
-  readonly client: Pick<RepairClient, 'isConnected' | 'request' | 'storeOf'>;
+  readonly client: Pick<RepairClient, 'isConnected' | 'request' | 'requestStatus' | 'storeOf'>;
+  readonly record: RepairRecord;
   readonly sendLocalBatch: SendBatch;
-  readonly store: Pick<Store, 'highestEvictedVersion' | 'markEvicted'>;
+  readonly store: Pick<Store, 'highestEvictedVersion' | 'markEvicted' | 'adoptWatermarks'>;
   readonly hints: Pick<HintBuffer, 'countFor' | 'needsRepair'>;
   readonly lostWrites: Pick<LostWrites, 'untilMs' | 'peersSince'>;
   /** Whether the store had no keys at the start. */
@@ -64,21 +69,20 @@ const HINT_WAIT = { polls: 100, intervalMs: 100 };
 export class Forgetting {
   readonly #deps: ForgettingDeps;
   readonly #startMs: number;
-  /** For each member that cannot be asked, the time up to which it may have made writes unseen. */
-  readonly #silentSinceMs = new Map<string, number>();
 
   constructor(deps: ForgettingDeps) {
     const { view, clock, progress } = deps;
+    const { unaskedMs } = deps.record;
     this.#deps = deps;
     this.#startMs = Math.floor(clock.nowMs());
-    for (const id of deps.earlierPeers) this.#silentSinceMs.set(id, this.#startMs);
+    for (const id of deps.earlierPeers) unaskedMs.set(id, this.#startMs);
     let down = view.down;
-    for (const id of down) this.#silentSinceMs.set(id, this.#startMs);
+    for (const id of down) unaskedMs.set(id, this.#startMs);
     view.onLiveness(() => {
       for (const id of view.down.filter((it) => !down.includes(it))) {
         // A member that stops in order first delivers its writes to those that are in sync.
         const hasDelivered = view.isStopping(id) && !progress.replicaState.mayBeStale;
-        this.#silentSinceMs.set(id, hasDelivered ? 0 : clock.nowMs());
+        unaskedMs.set(id, hasDelivered ? 0 : clock.nowMs());
       }
       down = view.down;
     });
@@ -105,7 +109,9 @@ export class Forgetting {
   *afterRepair(peer: string, selection: Selection, sinceMs: number): Task {
     const { view, log } = this.#deps;
     const { topology } = view;
-    if (!topology || !hasFeature(topology, 'forgetting') || selectsNothing(selection)) return;
+    if (topology === undefined || selectsNothing(selection)) return;
+    // Nothing is stored in another form, so this does not wait for a raise of the cluster version.
+    if (highestCommonVersion(membersOf(topology)) < FEATURES.forgetting) return;
     const { evictedFromMs } = (yield* this.#ask(peer, sinceMs)) ?? interrupt();
     if (evictedFromMs === undefined) return;
     const gap = yield* this.#findGap(evictedFromMs);
@@ -117,6 +123,15 @@ export class Forgetting {
     });
     if (view.topology?.epoch !== topology.epoch) interrupt();
     if (dropped > 0) log.info({ peer, dropped }, 'dropped keys whose newer writes may be lost');
+  }
+
+  /** Call it after a stream from a previous owner, which has brought no key that it has evicted. */
+  *adoptWatermarksOf(source: string): Task {
+    const { client, store } = this.#deps;
+    const watermarks = yield* client.request<'watermarks'>(source, { kind: 'watermarks' });
+    if (typeof watermarks === 'object') store.adoptWatermarks(watermarks);
+    // A source that ignores this request and answers the next has an earlier release.
+    else yield* client.requestStatus(source);
   }
 
   *#ask(id: string, sinceMs: number): Task<Losses | undefined> {
@@ -139,17 +154,17 @@ export class Forgetting {
 
   /** Any member may have run a write, so all are asked. */
   *#findGap(fromMs: number): Task<Gap> {
-    const { view, clock, progress } = this.#deps;
+    const { view, clock, progress, record } = this.#deps;
     const { peerIds } = view;
     const answers = yield* all(peerIds.map((id) => this.#askAfterHints(id, fromMs)));
     const times = peerIds.map((id, n) => {
       const answer = answers[n];
-      if (answer !== undefined) this.#silentSinceMs.delete(id);
+      if (answer !== undefined) record.unaskedMs.delete(id);
       return answer?.lostUntilMs ?? (view.isAlive(id) ? clock.nowMs() : 0);
     });
     // This node may itself have lost writes that it had acknowledged to their senders.
     const ownMs = progress.replicaState.mayHaveLostWrites ? this.#startMs : 0;
-    const untilMs = Math.max(ownMs, ...times, ...this.#silentSinceMs.values());
+    const untilMs = Math.max(ownMs, ...times, ...record.unaskedMs.values());
     return { fromMs, untilMs, sharedWith: answers.flatMap((it) => it?.lostFor ?? []) };
   }
 

@@ -43,6 +43,9 @@ export interface RepairOperationsDeps extends Omit<NodeContext, 'random'> {
     | 'canQuotaRefuse'
     | 'highestEvictedVersion'
     | 'markEvicted'
+    | 'hasEvictedEarly'
+    | 'watermarks'
+    | 'adoptWatermarks'
     | 'geometry'
   >;
   readonly sendLocalBatch: SendBatch;
@@ -207,7 +210,7 @@ export class RepairOperations {
         return true;
       },
     });
-    if (complete) return;
+    if (complete) return yield* this.#deps.forgetting.adoptWatermarksOf(peer);
     if (fullDatabase !== undefined) log.warn({ database: fullDatabase }, WAITS_FOR_ROOM);
     interrupt();
   }

@@ -8,7 +8,7 @@ import type { HashTreeCache } from './hashTreeCache.js';
 import type { RepairKind, RepairRequest, RepairResponse } from './repairMessage.js';
 
 export interface RepairHandlerDeps extends Pick<NodeContext, 'clock' | 'view' | 'progress'> {
-  readonly store: Pick<Store, 'stats' | 'takeCheckpoint'>;
+  readonly store: Pick<Store, 'stats' | 'takeCheckpoint' | 'hasEvictedEarly' | 'watermarks'>;
   readonly trees: HashTreeCache;
   readonly checkpoints: Pick<Checkpoints, 'of'>;
   /** Called when a peer asks this node to repair from it. */
@@ -32,6 +32,8 @@ export function handleRepairRequest(
   if (request.kind === 'deletionHorizon') return Math.floor(deps.deletionHorizonMs());
   if (request.kind === 'clearVersion') return deps.clearVersions();
   if (request.kind === 'losses') return deps.forgetting.report(from, request.sinceMs);
+  if (request.kind === 'watermarks')
+    return deps.store.hasEvictedEarly(deps.clock.nowMs()) ? deps.store.watermarks : [];
   if (request.kind === 'repair') {
     deps.onRepairRequested(from);
     return {};

@@ -51,6 +51,8 @@ const REQUESTS = {
   keyCount: field.struct(topology),
   /** Needs the feature `forgetting`. The sender has had all writes up to that Unix time. */
   losses: field.struct({ sinceMs: field.count }),
+  /** A release that does not know this request ignores it. */
+  watermarks: field.struct({}),
 };
 
 const RESULTS = {
@@ -75,7 +77,7 @@ const RESULTS = {
   keyCount: field.count,
   /** See `forgetting.ts`. The times are Unix milliseconds. */
   losses: field.struct({
-    /** Present if the receiver has evicted a write that was made at this time or later. */
+    /** Present if the receiver has evicted keys. It knows of the writes from this time on. */
     evictedFromMs: field.optional(field.count),
     /** The receiver may have lost writes for the sender that it had made up to this time. */
     lostUntilMs: field.count,
@@ -84,6 +86,8 @@ const RESULTS = {
     /** Whether it has yet to deliver hints to the sender. */
     hasHints: field.flag,
   }),
+  /** `Store.watermarks`; empty unless the receiver has evicted keys for lack of room. */
+  watermarks: field.list(field.u8, version),
 };
 
 export const KINDS = Object.keys(REQUESTS);

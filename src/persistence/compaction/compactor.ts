@@ -24,7 +24,6 @@ import { messageOf } from '../../base/errors.js';
 import type { Logger } from '../../base/logger.js';
 import type { Runtime } from '../../base/runtime.js';
 import type { Timer } from '../../base/timers.js';
-import { versionTimeMs } from '../../base/versionTime.js';
 import { shutdownSaveMs } from '../../config/shutdownTimes.js';
 import type { Store } from '../../store/store.js';
 import { closing, type Device, isResourceExhausted } from '../disk/device.js';
@@ -433,16 +432,11 @@ export class Compactor {
 
   /**
    * The highest version that the store has evicted, but at most `limit`. Tombstones whose grace
-   * period has ended raise the watermarks too, but give no reason to distrust a peer's keys after
-   * a restart. Those of expiries may go early without counting as evictions.
+   * period has ended give no reason to distrust a peer's keys after a restart.
    */
   #evictedUpTo(limit: bigint): bigint {
     const { store, clock } = this.#deps;
-    const { policy, chain, forced } = store.stats().evicted;
-    const highest = store.highestEvictedVersion;
-    const graceMs = store.constant('TOMBSTONE_GRACE_MS');
-    const isRecent = versionTimeMs(highest) > clock.nowMs() - graceMs;
-    if (policy + chain + forced === 0 && !isRecent) return 0n;
+    const highest = store.hasEvictedEarly(clock.nowMs()) ? store.highestEvictedVersion : 0n;
     return highest < limit ? highest : limit;
   }
 }

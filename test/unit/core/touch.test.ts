@@ -49,17 +49,15 @@ describeBuilds('touch', (open) => {
     expect(rig.get('key')).toBe('new');
   });
 
-  test('of a durable key wins over earlier masters, but not over a later remote write', () => {
+  test('of a durable key loses to any later write of a remote cluster', () => {
     const quotas = [{ database: 0, bytes: 1024 * 1024, mode: 'noeviction' as const }];
     const rig = open({ feedBytes: 1024 * 1024, quotas });
-    const versionIn = (ms: number): bigint => BigInt(rig.nowMs + ms) << 22n;
     rig.store.publish(true, 'peers');
+    rig.store.expectRemoteWrites();
     rig.set('key', 'value');
-    const [ofEarlierMaster, ofTakeover, ofRemote] = [versionIn(1), versionIn(2), versionIn(3)];
-    rig.store.setTakeoverVersion(ofTakeover);
+    const ofRemote = BigInt(rig.nowMs + 1) << 22n;
     rig.nowMs += 60_000;
     rig.call({ op: OP.TOUCH, key: 'key', ttlMs: 1000 });
-    expect(rig.meta('key').version).toBeGreaterThan(ofEarlierMaster);
     expect(rig.meta('key').version).toBeLessThan(ofRemote);
   });
 

@@ -13,8 +13,7 @@ import { membersOf } from '../../../topology/topology.js';
 import type { LinkMonitor } from '../../membership/linkMonitor.js';
 import type { NodeContext } from '../../replication/nodeContext.js';
 import type { ReplicaState } from '../../shared/replicaState.js';
-import { DISCOVERY_MS } from './recoveryGate.js';
-import { GRADE, type RepairRecord } from './repairRecord.js';
+import type { RepairRecord } from './repairRecord.js';
 
 export interface CatchUpGateDeps extends Pick<NodeContext, 'clock' | 'view' | 'progress'> {
   readonly record: RepairRecord;
@@ -117,7 +116,7 @@ export class CatchUpGate {
 
   /** Whether this node has repaired from a peer since it last fell behind. */
   hasRepairedFrom(id: string): boolean {
-    return this.#record.gradeSince(id, this.#record.absenceMs) !== GRADE.none;
+    return this.#record.hasRepairedFrom(id);
   }
 
   /** Must be called continually, because a gap counts as a pause. `nowMs` is monotonic. */
@@ -181,16 +180,6 @@ export class CatchUpGate {
     const { view, links } = this.#deps;
     const hasFoundMembers = view.hasMajority || nowMs - this.#startMs > STARTUP_MS;
     if (hasFoundMembers && nowMs - this.#resumedMs > STARTUP_MS) this.#state.markStarted();
-    const isDiscovering = nowMs - this.#record.absenceMs < DISCOVERY_MS;
-    const isDone = (id: string): boolean => {
-      // A demoted member behind a broken link is like one that is down.
-      if (!view.isInSync(id))
-        return this.hasRepairedFrom(id) || !view.isAlive(id) || links.isBroken(view.self, id);
-      if (links.isBroken(view.self, id) && !view.sharesKeysWith(id)) return true;
-      // A demoted node goes on missing the writes of a master that cannot reach it.
-      if (view.isDemoted && links.isBroken(id, view.self)) return false;
-      return this.hasRepairedFrom(id) || !(isDiscovering || view.isAlive(id));
-    };
-    if (view.peerIds.every(isDone)) this.#state.setCatchingUp(false);
+    if (this.#record.hasCaughtUp(view, links, nowMs)) this.#state.setCatchingUp(false);
   }
 }

@@ -1,6 +1,6 @@
 /**
  * Excludes a node from quorum reads from the time it starts without all its acknowledged writes
- * until it has repaired from enough peers (`recoveryQuorum.ts`). This happens when it has no saved
+ * until it has repaired from enough peers (`repairRecord.ts`). This happens when it has no saved
  * cluster state, or after an unclean shutdown if writes are acknowledged before fsync. A node that
  * just bootstrapped the cluster has lost nothing, and one that just joined owns nothing yet, so
  * neither waits.
@@ -17,8 +17,13 @@ import { INITIAL_VERSION } from '../../../topology/bootstrap.js';
 import { ownershipKey } from '../../../topology/change.js';
 import { memberOf, type Topology } from '../../../topology/topology.js';
 import type { NodeContext } from '../../replication/nodeContext.js';
-import { hasRecovered } from './recoveryQuorum.js';
-import { GRADE, type Grade, type RepairRecord } from './repairRecord.js';
+import {
+  DISCOVERY_MS,
+  GRADE,
+  type Grade,
+  hasRecovered,
+  type RepairRecord,
+} from './repairRecord.js';
 
 /** Persists across restarts that the node may be missing acknowledged writes. */
 export interface ShutdownMarker {
@@ -37,8 +42,6 @@ export interface RecoveryGateDeps extends Pick<NodeContext, 'clock' | 'log' | 'v
 }
 
 const CHECK_INTERVAL_MS = 1_000;
-/** For this long after startup, gossip may not have discovered all live members. */
-export const DISCOVERY_MS = 15_000;
 
 export class RecoveryGate {
   readonly #deps: RecoveryGateDeps;

@@ -45,6 +45,7 @@ const STORE = {
   hasEvicted: false,
   highestVersion: 0n,
   highestEvictedVersion: 0n,
+  hasEvictedEarly: () => false,
   distrustRemoteCopies: ignore,
 };
 

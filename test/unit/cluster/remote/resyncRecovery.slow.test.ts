@@ -162,6 +162,7 @@ function setUp() {
     hasEvicted: false,
     highestVersion: 0n,
     highestEvictedVersion: 0n,
+    hasEvictedEarly: (): boolean => store.hasEvicted,
     distrustRemoteCopies: ignore,
   };
   const warnings: object[] = [];
@@ -402,8 +403,10 @@ describe('after an outage in which this node has evicted its writes', () => {
   });
 
   it('the member drops a key whose evicted touch has the old version of its value', async () => {
-    const { remote, local, settle } = await setUpOutage(true);
+    const { remote, local, store, settle } = await setUpOutage(true);
     const version = firstVersionAt(local.timers.nowMs() - 60_000);
+    // The touch is the only write of the outage that counts as evicted.
+    store.highestEvictedVersion = version + 1n;
     merge(remote.node, 'touched', version, 'v');
     merge(local, 'touched', version + 1n, 'v');
     // Without peers, the floor that a purge raises serves as the watermark.
@@ -415,6 +418,15 @@ describe('after an outage in which this node has evicted its writes', () => {
       undefined,
       'v',
     ]);
+  });
+
+  it('a peer that is replaced by an empty node of its name has lost its backlog', async () => {
+    const { remote, local, served, run } = await setUpOutage(false);
+    const members = [member('a'), member('b', { instanceId: '00000000000000b1' })];
+    local.view.setTopology({ ...firstTopology(members), version: 2 });
+    await run(1_000);
+    remote.heal();
+    expect(served()).toEqual([]);
   });
 
   it('the member withholds its keys until an interrupted walk has ended', async () => {

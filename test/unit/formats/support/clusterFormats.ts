@@ -227,6 +227,7 @@ export const CLUSTER_FORMATS: readonly Format[] = [
       clearVersion: { kind: 'clearVersion' },
       losses: { kind: 'losses', sinceMs: TREE.cutoffMs },
       keyCount: { kind: 'keyCount', cluster: CLUSTER, topologyVersion: 7 },
+      watermarks: { kind: 'watermarks' },
     }),
   },
   {
@@ -255,6 +256,7 @@ export const CLUSTER_FORMATS: readonly Format[] = [
         lostFor: ['b'],
         hasHints: true,
       }),
+      'ok: watermarks': repairResponse('watermarks', [VERSION, 0n]),
       'a body of one number': sample(encodeU64, decodeU64, VERSION),
     },
   },

@@ -1,8 +1,10 @@
 /** Recovery must not end while a read quorum could still miss an acknowledged write. */
 import { describe, expect, test } from 'vitest';
 import { type Random, seededRandom } from '../../../../../src/base/random.js';
-import { hasRecovered } from '../../../../../src/cluster/repair/rejoin/recoveryQuorum.js';
-import { RepairRecord } from '../../../../../src/cluster/repair/rejoin/repairRecord.js';
+import {
+  hasRecovered,
+  RepairRecord,
+} from '../../../../../src/cluster/repair/rejoin/repairRecord.js';
 import { seed } from '../../../../support/seed.js';
 
 const ALL = ['a', 'b', 'c', 'd', 'e', 'f', 'g'];
