@@ -96,7 +96,7 @@ interface PeerConnection {
   send: ((frame: Uint8Array) => void) | undefined;
   /** The checks in a row that have found responses due, and none received. */
   quietChecks: number;
-  /** As last reported to `onLinkChange`. A link is `lost` until its next attempt to connect ends. */
+  /** As last reported to `onLinkChange`. A link is `lost` until it has tried to connect again. */
   state: 'connecting' | 'up' | 'silent' | 'lost' | 'failed';
 }
 

@@ -232,11 +232,13 @@ function describeUseCache(deployment: Deployment): void {
     expect(await textOf(await create().get(keys[0] as string, []))).toBe('0');
     expect((await keysOf(deployment.first)).join()).not.toContain('secret');
   });
+}
 
+function describeUseCacheFailures(deployment: Deployment): void {
   it.each(['TIMEOUT', 'FORBIDDEN'])('misses after a revalidation has got %s', async (code) => {
     const client = deployment.first.withSerializer('msgpack');
     vi.spyOn(client, 'withSerializer').mockReturnValue(client);
-    const handler = create(client);
+    const handler = createCacheHandler(client);
     captureErrors();
     await handler.set('key', Promise.resolve(entryOf('old')));
     const write = vi.spyOn(client, 'setMany').mockRejectedValue({ code });
@@ -255,7 +257,7 @@ function describeUseCache(deployment: Deployment): void {
   });
 
   it('leaves soft tags to get, and logs instead of rejecting if the cache fails', async () => {
-    const handler = create(await closedClient(deployment));
+    const handler = createCacheHandler(await closedClient(deployment));
     await handler.refreshTags();
     expect(await handler.getExpiration([PATH])).toBe(Infinity);
     const logged = captureErrors();
@@ -395,8 +397,10 @@ export function describeNextHandlers(deployment: Deployment): void {
     describeKind(deployment, kind);
     describeKeys(deployment, kind);
   });
-  describe('cacheHandlers (server/lib/cache-handlers/types.d.ts)', () =>
-    describeUseCache(deployment));
+  describe('cacheHandlers (server/lib/cache-handlers/types.d.ts)', () => {
+    describeUseCache(deployment);
+    describeUseCacheFailures(deployment);
+  });
   describe('cacheHandler', () => describeCacheHandler(deployment));
   describe.each(['data', "'use cache'"] as const)('%s on a new path', (name) =>
     describeSharedKind(deployment, KINDS[name]),
