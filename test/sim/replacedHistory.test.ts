@@ -17,8 +17,8 @@ function isAllowed(steps: readonly Step[], outages: Away[] = [], syncedMs: numbe
   const usual = { key: 'k', via: 'a', region: 0, how: '', outcome: 'done', seen: [] } as const;
   for (const step of steps)
     history.operations.push({ ...usual, endedMs: step.sentMs + 1, ...step });
-  for (const outage of outages)
-    history.outages.push({ region: 0, members: 3, untilMs: Infinity, ...outage });
+  const open = { backMs: Infinity, untilMs: Infinity };
+  for (const outage of outages) history.outages.push({ region: 0, members: 3, ...open, ...outage });
   history.syncedMs.push(...syncedMs);
   return history.findViolations().length === 0;
 }
@@ -62,15 +62,20 @@ it('excuses another region until it reports no lag', () => {
   expect([500, 5_000].map((ms) => isAllowed(steps, [], [ms]))).toEqual([true, false]);
 });
 
-it('excuses no write of a process that is killed or frozen right after its answer', () => {
-  const mayBeLost = (kind: Outage['kind']) =>
-    isAllowed([OLD, DELETE, READ], [{ kind, nodes: ['a'], fromMs: 1_002 }]);
-  expect([mayBeLost('cut'), mayBeLost('kill'), mayBeLost('freeze')]).toEqual([true, false, false]);
+it('excuses a reader without a majority, but not one that has started with the others', () => {
+  const mayRead = (nodes: string[], backMs: number, members = 3) =>
+    isAllowed([OLD, DELETE, READ], [{ kind: 'stop', nodes, fromMs: 2_000, backMs, members }]);
+  expect([Infinity, 9_000, 5_000].map((ms) => mayRead(['a', 'c'], ms))).toEqual([
+    true,
+    true,
+    false,
+  ]);
+  expect([mayRead(['a', 'b', 'c'], 9_000), mayRead(['b'], 9_000, 1)]).not.toContain(true);
 });
 
-it('excuses a write that was lost with a disk before any other node had it', () => {
-  const mayBeLost = (kind: Outage['kind'], fromMs: number) =>
-    isAllowed([OLD, DELETE, READ], [{ kind, nodes: ['a'], fromMs, untilMs: 5_000 }]);
-  expect(mayBeLost('wipe', 1_050)).toBe(true);
-  expect([mayBeLost('wipe', 1_500), mayBeLost('kill', 1_050)]).not.toContain(true);
+it('excuses a write that a cut has stopped, but none of a process that fails after it', () => {
+  const mayBeLost = (kind: Outage['kind']) =>
+    isAllowed([OLD, DELETE, READ], [{ kind, nodes: ['a'], fromMs: 1_002 }]);
+  expect(mayBeLost('cut')).toBe(true);
+  expect([mayBeLost('kill'), mayBeLost('freeze'), mayBeLost('wipe')]).not.toContain(true);
 });

@@ -154,7 +154,8 @@ export class ReplacedCheck {
     const { regions, nowMs: fromMs } = this.#deployment;
     const region = regions.findIndex((ids) => ids.includes(nodes[0] as string));
     const members = regions[region]?.length ?? 0;
-    const outage = { kind: fault, nodes, region, members, fromMs, untilMs: Infinity };
+    const open = { backMs: Number.POSITIVE_INFINITY, untilMs: Number.POSITIVE_INFINITY };
+    const outage = { kind: fault, nodes, region, members, fromMs, ...open };
     this.#note(fault, nodes);
     this.history.outages.push(outage);
     if (fault !== 'cut') for (const id of nodes) this.#down.add(id);
@@ -166,6 +167,8 @@ export class ReplacedCheck {
     this.#note('return', nodes);
     await this.#await(this.#deployment.undo(fault, nodes));
     for (const id of nodes) this.#down.delete(id);
+    const outage = this.history.outages.findLast((it) => it.nodes.join() === nodes.join());
+    if (outage !== undefined) outage.backMs = this.#deployment.nowMs;
   }
 
   /** Reads a few keys all the time until the nodes have caught up, and then all of them. */

@@ -35,7 +35,7 @@ export interface Operation {
   version?: bigint | undefined;
 }
 
-/** Some nodes of a region are away. It lasts until they have caught up. */
+/** Some nodes of a region are away. */
 export interface Outage {
   readonly kind: Fault;
   readonly nodes: readonly string[];
@@ -43,6 +43,9 @@ export interface Outage {
   /** The number of members that the region has. */
   readonly members: number;
   readonly fromMs: number;
+  /** When they were started, thawed or reconnected. */
+  backMs: number;
+  /** When they had caught up. */
   untilMs: number;
 }
 
@@ -66,6 +69,9 @@ function describe({ kind, value, ttlMs, how, via, sentMs, endedMs, outcome }: Op
 const nodesOf = (outages: readonly Outage[]): Set<string> =>
   new Set(outages.flatMap(({ nodes }) => nodes));
 
+/** A clear is meant for one region. A write that has found no key there has replaced nothing. */
+const isLocal = ({ kind, outcome }: Operation): boolean => kind === 'clear' || outcome === 'missed';
+
 export class History {
   readonly operations: Operation[] = [];
   readonly outages: Outage[] = [];
@@ -85,48 +91,61 @@ export class History {
     );
   }
 
-  /** While a failed master has no successor, another owner serves, and may lag behind a third. */
+  /**
+   * The outages that keep a request from the nodes that are away. Its node may need a moment to
+   * notice their return. One that has itself only just returned must wait for them instead.
+   */
+  #outagesBefore(request: Operation): Outage[] {
+    const outages = this.#outagesDuring(request);
+    const own = outages.filter(({ kind, nodes }) => kind !== 'cut' && nodes.includes(request.via));
+    return outages.filter(({ backMs }) => {
+      const hasSeenReturn = !own.some((it) => backMs <= it.backMs && it.backMs <= request.sentMs);
+      return request.sentMs < backMs + (hasSeenReturn ? this.#timing.failoverMs : 0);
+    });
+  }
+
+  /**
+   * A reader that reaches no majority has no master. While a failed master has no successor,
+   * another owner serves, and may lag behind a third.
+   */
   #isCutOff(reader: Operation, write: Operation): boolean {
     const { lagMs, failoverMs } = this.#timing;
-    const outages = this.#outagesDuring(reader);
+    const outages = this.#outagesBefore(reader);
+    const away = [...nodesOf(outages)].filter((id) => id !== reader.via);
     return outages.some(({ kind, nodes, members, fromMs }) => {
-      if (2 * nodesOf(outages).size >= members) return true;
-      if (kind === 'cut' && nodes.includes(reader.via)) return true;
+      if (members === 1) return false;
+      if (2 * away.length >= members || (kind === 'cut' && nodes.includes(reader.via))) return true;
       const isFailingOver = kind !== 'stop' && reader.sentMs < fromMs + failoverMs;
       return isFailingOver && reader.sentMs < write.endedMs + lagMs;
     });
   }
 
-  /** A clear never leaves its region, and a write that has found no key need not. */
   #isLagging(reader: Operation, write: Operation): boolean {
     if (reader.region === write.region) return false;
-    if (write.kind === 'clear' || write.outcome === 'missed') return true;
     return !this.syncedMs.some((ms) => write.endedMs < ms && ms <= reader.sentMs);
   }
 
   /**
-   * A node that is away has not survived, until it is back with what it had. A write leaves its
-   * process before the answer does, so only a lost machine or a cut can stop it on its way.
+   * A node that is away has not survived, until it is back. A write leaves its process before the
+   * answer does, so only a cut can stop it on its way to the other owners, if they are there.
    */
   #isLost(write: Operation, reader: Operation): boolean {
-    const now = this.#outagesDuring({ ...reader, region: write.region });
-    const isInTransit = ({ kind, region, fromMs }: Outage): boolean =>
-      (kind === 'wipe' || kind === 'cut') &&
-      region === write.region &&
-      write.sentMs <= fromMs &&
-      fromMs < write.endedMs + this.#timing.lagMs;
-    if (this.outages.some((it) => isInTransit(it) && (it.kind === 'wipe' || now.includes(it))))
-      return true;
-    const before = this.#outagesDuring(write).filter(({ fromMs }) => fromMs < write.sentMs);
-    if (before.some((it) => it.kind === 'cut' && it.nodes.includes(write.via) && now.includes(it)))
-      return true;
-    const missing = nodesOf(before);
-    const gone = [...nodesOf(now)].filter((id) => !missing.has(id));
+    if (reader.region !== write.region) return false;
+    const now = this.#outagesBefore(reader);
+    const isStopped = ({ kind, nodes, fromMs, backMs }: Outage): boolean =>
+      kind === 'cut' &&
+      write.sentMs < backMs + this.#timing.failoverMs &&
+      fromMs < write.endedMs + this.#timing.lagMs &&
+      (write.sentMs <= fromMs || nodes.includes(write.via));
+    if (now.some((it) => it.members > 1 && isStopped(it))) return true;
+    const missing = nodesOf(this.#outagesDuring(write).filter((it) => it.fromMs < write.sentMs));
+    const gone = [...nodesOf(now)].filter((id) => !missing.has(id) && id !== reader.via);
     return gone.length >= Math.max(1, this.#replicas - missing.size);
   }
 
   /** Whether an exception allows that a request does not see an acknowledged write. */
   #mayMiss(reader: Operation, write: Operation): boolean {
+    if (reader.region !== write.region && isLocal(write)) return true;
     return (
       this.#isCutOff(reader, write) || this.#isLagging(reader, write) || this.#isLost(write, reader)
     );
