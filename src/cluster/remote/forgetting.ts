@@ -5,6 +5,7 @@
  * while this node walks its keys. A copy that is older than the last lost write is removed if
  *
  *   - this node has a later version of the key, or
+ *   - it has cleared the key's database during the gap, and so erased the lost writes, or
  *   - it lacks the key, and has evicted that version or a later one in its slot. That may be from
  *     before the gap, because a touch keeps the time of its value.
  *
@@ -31,14 +32,15 @@ import {
   versionOf,
 } from '../repair/batches.js';
 import { purgeRequest, tombstoneRequest } from '../replication/replicaRequests.js';
+import { TOMBSTONE_GRACE_MS } from '../replication/replicatedWrite.js';
 import type { Gap } from './gaps.js';
 
 export interface Doubt extends Readonly<Gap> {
   /** The mask of the databases that are durable on neither side. */
   readonly databases: number;
   /**
-   * Whether this node has evicted a version from the time of the gap. If not, only touches can be
-   * missing, and the member serves its keys during the walk as it does during a resync.
+   * Whether this node has evicted or cleared a version from the time of the gap. If not, only
+   * touches can be missing, and the member serves its keys during the walk as during a resync.
    */
   readonly mustWithhold: boolean;
   /** Whether all remote owners of a key have lost writes. */
@@ -60,6 +62,15 @@ export function firstVersionOf({ sinceMs }: Pick<Gap, 'sinceMs'>): bigint {
   return firstVersionAt(Math.max(0, Math.floor(sinceMs) - MARGIN_MS));
 }
 
+/**
+ * Whether the clear with this version may have erased lost writes. A clear that ends a separation
+ * does not count, because the operator has chosen to keep the other cluster's data.
+ */
+export function isClearIn(gap: Pick<Gap, 'sinceMs'>, version: bigint): boolean {
+  const isAfterSeparation = versionTimeMs(version) - gap.sinceMs > TOMBSTONE_GRACE_MS;
+  return version > firstVersionOf(gap) && !isAfterSeparation;
+}
+
 /** Checks a page of a member's offers, and returns the number of copies that it has removed. */
 export function* forgetPage(deps: ForgettingDeps, doubt: Doubt, page: Uint8Array): Task<number> {
   const { lostUntilMs, isShared } = doubt;
@@ -67,11 +78,11 @@ export function* forgetPage(deps: ForgettingDeps, doubt: Doubt, page: Uint8Array
   const doubtful = requestsOf(page).filter(
     (offer) => versionTimeMs(versionOf(offer)) <= lostUntilMs && hasValue(firstRequest(offer)),
   );
-  // A clear is local to its cluster, so it must not count as a later write.
-  const offers = offersAtLeast(
-    doubtful,
-    (offer) => clearVersionOf(clearVersions, databaseOf(keyOf(offer))) + 1n,
-  );
+  // A clear is local to its cluster, so any other must not count as a later write.
+  const offers = offersAtLeast(doubtful, (offer) => {
+    const cleared = clearVersionOf(clearVersions, databaseOf(keyOf(offer)));
+    return isClearIn(doubt, cleared) ? 0n : cleared + 1n;
+  });
   const verdicts = yield* executeAll(deps.local, offers);
   const removals = doubtful
     .filter((_, n) => verdicts[n] === OFFER.evicted || verdicts[n] === OFFER.newer)

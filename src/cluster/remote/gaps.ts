@@ -81,6 +81,11 @@ export class Gaps {
     return gap;
   }
 
+  /** Lets every open gap begin at `sinceMs`, unless it has begun earlier. */
+  backdate(sinceMs: number): void {
+    for (const id of this.#gaps.keys()) this.open(id, sinceMs);
+  }
+
   /** Records that some of the writes so far will never be sent to the member. */
   lose(id: string): void {
     const nowMs = this.#deps.clock.nowMs();

@@ -23,7 +23,7 @@ import { dividedOutboxLimits } from '../replication/peerState.js';
 import type { ReplicationProgress } from '../shared/replicationProgress.js';
 import { Forwarder } from '../transport/forwarder.js';
 import { Backlog, type BacklogDeps } from './backlog.js';
-import { type Doubt, firstVersionOf } from './forgetting.js';
+import { type Doubt, firstVersionOf, isClearIn } from './forgetting.js';
 import { Gaps, type GapsDeps, UNKNOWN_MEMBERS } from './gaps.js';
 import { type Contact, RemoteContacts, type RemoteContactsDeps } from './remoteContacts.js';
 import { RemoteMember, type RemoteMemberDeps } from './remoteMember.js';
@@ -203,8 +203,10 @@ export class RemoteCluster {
     const gap = this.#gaps.get(id);
     if (gap === undefined || gap.lostUntilMs === 0 || gap.forgotten === gap.revision)
       return undefined;
-    const mustWithhold = store.highestEvictedVersion >= firstVersionOf(gap);
-    // Without any eviction, a resync tells the member of each lost write.
+    const mustWithhold =
+      store.highestEvictedVersion >= firstVersionOf(gap) ||
+      store.clearVersions.some((version) => isClearIn(gap, version));
+    // Without any eviction or clear, a resync tells the member of each lost write.
     if (!mustWithhold && !store.hasEvictedEarly(clock.nowMs())) return undefined;
     const isShared = (key: Uint8Array): boolean =>
       this.#ownerIdsOf(key).every((owner) => this.#gaps.isLost(owner));
@@ -390,6 +392,10 @@ export class RemoteCluster {
     this.#gaps.flush();
     if (view.selfIndex < 0) return;
     this.#lastContact.tick(nowMs);
+    // A node that has started during a separation learns from its peers when that began.
+    const { contact } = this.#lastContact;
+    if (contact && this.#lastContact.isSeparated(this.topology?.cluster))
+      this.#gaps.backdate(contact.timeMs);
     const { topology } = this.#remoteView;
     if (topology === undefined || !this.#lastContact.isKnown) return;
     this.#updateContact(topology.cluster);

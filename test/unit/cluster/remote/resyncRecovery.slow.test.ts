@@ -440,14 +440,24 @@ describe('after an outage in which this node has evicted its writes', () => {
     expect([served(), valueOn(remote.node, 'kept')]).toEqual([[], 'v']);
   });
 
-  it('a clear of this cluster removes nothing from the member', async () => {
-    const { remote, local, store, settle } = await setUpOutage(true);
-    local.pipeline.callLocal(requestFrame({ id: 0, opcode: OP_CLEAR }), ignore);
+  it.each([
+    ['during the outage makes the member drop its older keys', -1_000, undefined],
+    ['before the outage removes nothing from the member', -20_000, 'v'],
+    ['that ends a separation removes nothing from the member', 25 * HOUR_MS, 'v'],
+  ])('a clear of this cluster %s', async (_, inMs, expected) => {
+    const { remote, local, store, timers, settle } = await setUpOutage(true);
+    const version = firstVersionAt(timers.nowMs() + inMs);
+    merge(remote.node, 'older', firstVersionAt(timers.nowMs() - 60_000), 'v');
+    if (inMs > 0) timers.advance(inMs);
+    const clear = requestFrame({ id: 0, opcode: OP_CLEAR, flags: FLAG_VERSION, version });
+    local.pipeline.callLocal(clear, ignore);
     local.timers.runUntilIdle();
-    store.clearVersions = local.store.clearVersions;
+    const { clearVersions } = local.store;
+    expect(clearVersions).toContain(version);
+    Object.assign(store, { clearVersions, hasEvicted: false, highestEvictedVersion: 0n });
     remote.heal();
     await settle();
-    expect(valueOn(remote.node, 'kept')).toBe('v');
+    expect(valueOn(remote.node, 'older')).toBe(expected);
   });
 
   it('the member forgets nothing if no backlog is lost', async () => {
