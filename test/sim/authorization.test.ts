@@ -1,6 +1,8 @@
 /** An owner executes a forwarded request as a peer, so the receiving node must authorize it. */
+
 import { expect, it } from 'vitest';
 import { PERMISSION } from '../../src/protocol/commands.js';
+import type { ResponseReader } from '../../src/protocol/responseReader.js';
 import { STATUS } from '../../src/protocol/status.js';
 import {
   LEVEL_ALL,
@@ -12,28 +14,26 @@ import {
   OP_SET,
   OP_TOUCH,
 } from '../../src/protocol/wire.js';
-import type { DataNode } from './dataNode.js';
 import { ScriptedCluster, SECOND_MS } from './scriptedCluster.js';
 
 /** Four nodes and a stored key of which node `a` is not an owner. */
 function setup() {
-  const cluster = new ScriptedCluster('a', 'b', 'c', 'd');
-  const node = cluster.nodes.get('a') as DataNode;
-  const keys = Array.from({ length: 100 }, (_, n) => `key ${n}`);
-  const key = keys.find((candidate) => !node.view.holds(Buffer.from(candidate))) as string;
-  cluster.world.run(5 * SECOND_MS);
+  const cluster = new ScriptedCluster('abcd');
+  const key = cluster.keyWithOwners('b', 'c', 'd');
   const statusOf = (permissions: number, opcode: number, level: number, value = '') => {
     let status: number | undefined;
-    const request = { id: 1, opcode, key, level, value };
-    node.callAs({ kind: 'client', permissions }, request, (response) => {
+    const onResponse = (response: ResponseReader): void => {
       status = response.status;
-    });
+    };
+    cluster
+      .node('a')
+      .send({ opcode, key, level, value }, onResponse, { kind: 'client', permissions });
     cluster.world.run(SECOND_MS);
     return status;
   };
   expect(statusOf(PERMISSION.set, OP_SET, LEVEL_ALL, '1')).toBe(STATUS.OK);
   expect(cluster.nodesWith(key)).toEqual(['b', 'c', 'd']);
-  const replicas = () => [...cluster.nodes.values()].map((replica) => replica.peek(key));
+  const replicas = () => cluster.all.map((replica) => replica.peek(key));
   return { statusOf, replicas };
 }
 

@@ -1,5 +1,3 @@
-/** Blocked commands under faults of the network, in virtual time. */
-import { setImmediate } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';
 import { OP_CALL, RESPONSE_OPCODE_AT } from '../../src/protocol/wire.js';
 import type { Strategy } from '../../src/topology/topology.js';
@@ -11,18 +9,13 @@ class Cluster extends ScriptedCluster {
   readonly key: string;
 
   constructor(strategy: Strategy = 'multi-master') {
-    super('a', 'b', 'c', 'd');
-    if (strategy !== 'multi-master') this.useStrategy(strategy);
-    this.world.run(8 * SECOND_MS);
+    super('abcd', { flags: { strategy } });
     this.key = this.keyWithOwners('a', 'b', 'c');
   }
 
   /** Signals between the parts of a thread are microtasks. */
-  async run(ms: number): Promise<void> {
-    for (let left = ms; left > 0; left -= 20) {
-      this.world.run(20);
-      await setImmediate();
-    }
+  run(ms: number): Promise<void> {
+    return this.world.runAsync(ms, 20);
   }
 
   async block(...ids: string[]): Promise<RespSocket[]> {
@@ -50,10 +43,9 @@ describe.each(['multi-master', 'primary-replica', 'chain'] as const)('under %s',
     'waiters keep their order through renewals at %s',
     async (level) => {
       const cluster = new Cluster(strategy);
-      for (const node of cluster.nodes.values()) node.defaultLevel = level;
+      for (const node of cluster.nodes.values()) node.setDefaultLevel(level);
       const sockets = await cluster.block('d', 'b', 'a', 'c', 'd');
       await cluster.run(15 * SECOND_MS);
-      // A simulated link with a waiter on it is reset every second, so the push needs none.
       expect(await cluster.command('a', 'rpush', ...'123456')).toBe(':6');
       expect(await elementsOf(sockets)).toBe('12345');
       expect(await cluster.command('b', 'lrange', '0', '-1')).toBe('*1 $1 6');

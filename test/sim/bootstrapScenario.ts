@@ -19,7 +19,7 @@ import { type Fault, FaultInjector } from './faults.js';
 import type { Host } from './host.js';
 import { addressOf, GOSSIP_PORT } from './memberNode.js';
 import { hardStateStoreOf, type MetadataNode, startMetadataNode } from './metadataNode.js';
-import type { Report } from './report.js';
+import { type Report, reportOn } from './report.js';
 import { World } from './world.js';
 
 const CASES = ['few', 'wiped', 'many', 'grown'] as const;
@@ -64,7 +64,7 @@ class BootstrapScenario {
   }
 
   #addHosts(count: number): Host[] {
-    return Array.from({ length: count }, () => this.#world.addHost());
+    return this.#world.addHosts(count);
   }
 
   #within(maxMs: number, task: () => void): void {
@@ -169,13 +169,8 @@ class BootstrapScenario {
   }
 
   #isolate(inside: readonly Host[]): void {
-    const { network } = this.#world;
-    for (const here of inside.map(addressOf)) {
-      for (const there of this.#hosts.filter((host) => !inside.includes(host)).map(addressOf)) {
-        network.cut(here, there);
-        network.cut(there, here);
-      }
-    }
+    const outside = this.#hosts.filter((host) => !inside.includes(host));
+    for (const here of inside) for (const there of outside) this.#world.cut(here, there);
   }
 
   /** The old nodes cannot admit the new ones, which see them and then lose sight of them. */
@@ -245,17 +240,15 @@ class BootstrapScenario {
     this.#awaitAgreement('a restart with other addresses');
     // A small cluster sends too few datagrams for every rare fault to fire.
     const fired = Object.entries({ ...injector.fired, vote: this.#voteFaults });
-    return {
-      seed: this.#seed,
-      nodes: this.#hosts.length,
-      acked: 0,
-      isScripted: true,
-      faultsFired: Object.fromEntries(fired.filter(([, times]) => times > 0)),
-      simulatedMs: world.nowMs,
-      events: world.scheduler.count,
-      hash: world.trace.hash,
-      violations: [...this.#violations].map((text) => `${this.#case}, N ${this.#expect}: ${text}`),
-    };
+    return reportOn(
+      world,
+      {
+        acked: 0,
+        isScripted: true,
+        faultsFired: Object.fromEntries(fired.filter(([, times]) => times > 0)),
+      },
+      [...this.#violations].map((text) => `${this.#case}, N ${this.#expect}: ${text}`),
+    );
   }
 }
 

@@ -10,18 +10,10 @@ import {
   OP_INCR,
   OP_SET,
 } from '../../src/protocol/wire.js';
-import type { DataNode } from './dataNode.js';
 import { ScriptedCluster, SECOND_MS } from './scriptedCluster.js';
 
 const HOUR_MS = 3_600_000;
 const IDS = ['a', 'b', 'c'];
-
-function start(ids = IDS): ScriptedCluster {
-  const cluster = new ScriptedCluster(...ids);
-  cluster.limitSkew(500);
-  cluster.world.run(5 * SECOND_MS);
-  return cluster;
-}
 
 function setClocks({ world }: ScriptedCluster, ids: readonly string[], skewMs: number): void {
   for (const id of ids) world.host(id).skewMs = skewMs;
@@ -37,7 +29,7 @@ function call(cluster: ScriptedCluster, ...request: Parameters<ScriptedCluster['
 
 /** A cluster in which `keys` were written while all clocks were ahead. */
 function startCorrected(keys: readonly string[], ids = IDS): ScriptedCluster {
-  const cluster = start(ids);
+  const cluster = new ScriptedCluster(ids);
   setClocks(cluster, ids, HOUR_MS);
   for (const key of keys) {
     expect(call(cluster, 'a', key === 'counter' ? OP_INCR : OP_SET, key, LEVEL_ALL)).toBe(
@@ -48,10 +40,8 @@ function startCorrected(keys: readonly string[], ids = IDS): ScriptedCluster {
   return cluster;
 }
 
-const nodeOf = ({ nodes }: ScriptedCluster, id: string): DataNode => nodes.get(id) as DataNode;
-
 function expectConverged(cluster: ScriptedCluster, key: string, ids = IDS): void {
-  const [first, ...others] = ids.map((id) => nodeOf(cluster, id).peek(key));
+  const [first, ...others] = ids.map((id) => cluster.node(id).peek(key));
   expect(versionTimeMs(first?.version ?? 0n)).toBeGreaterThan(
     cluster.world.host('a').clock.nowMs() + HOUR_MS / 2,
   );
@@ -70,7 +60,7 @@ it('writes, deletes, counters and clears reach all owners after the correction',
     expect([cluster.nodesWith('cleared'), cluster.nodesWith('new')]).toEqual([[], []]);
     expect(call(cluster, id, OP_SET, 'new', LEVEL_ALL)).toBe(STATUS.OK);
   }
-  expect(IDS.map((id) => nodeOf(cluster, id).clockIssue)).toEqual(IDS.map(() => undefined));
+  expect(IDS.map((id) => cluster.node(id).clockIssue)).toEqual(IDS.map(() => undefined));
 });
 
 it('a clear on a node that never held a future version removes it from the owners', () => {
@@ -90,7 +80,7 @@ it('nodes that all restart after the correction accept writes to the affected ke
 });
 
 it.each(['kept', 'lost'])('a node that was down meanwhile catches up, with hints %s', (hints) => {
-  const cluster = start();
+  const cluster = new ScriptedCluster(IDS);
   cluster.world.host('c').crash(false);
   setClocks(cluster, ['a', 'b'], HOUR_MS);
   // More than the send queue holds.
@@ -101,7 +91,7 @@ it.each(['kept', 'lost'])('a node that was down meanwhile catches up, with hints
   for (const id of hints === 'kept' ? ['c'] : IDS) cluster.start(id);
   cluster.world.run(10 * SECOND_MS);
   for (const key of keys) expectConverged(cluster, key);
-  expect(nodeOf(cluster, 'a').lag).toBe(0);
+  expect(cluster.node('a').lag).toBe(0);
 });
 
 it('a node that joins after the correction receives the affected keys and their writes', () => {
@@ -115,23 +105,23 @@ it('a node that joins after the correction receives the affected keys and their 
 });
 
 it.each([[['b', 'c']], [['b']]])('peers %j reject a wrong clock until it is corrected', (peers) => {
-  const cluster = start(['a', ...peers]);
+  const cluster = new ScriptedCluster(['a', ...peers]);
   // A node that starts with a wrong clock accepts writes until a peer has told it the time.
   cluster.world.host('a').skewMs = HOUR_MS;
   cluster.start('a');
   cluster.send('a', OP_SET, 'key');
   cluster.world.run(20 * SECOND_MS);
   expect(cluster.nodesWith('key')).toEqual(['a']);
-  expect(nodeOf(cluster, 'b').clockIssue).toMatch(/rejects replicated writes/);
+  expect(cluster.node('b').clockIssue).toMatch(/rejects replicated writes/);
   setClocks(cluster, ['a'], 0);
   cluster.world.run(5 * SECOND_MS);
   expectConverged(cluster, 'key', ['a', ...peers]);
   expect(call(cluster, 'b', OP_DELETE, 'key', LEVEL_QUORUM)).toBe(STATUS.OK);
-  expect([cluster.nodesWith('key'), nodeOf(cluster, 'b').clockIssue]).toEqual([[], undefined]);
+  expect([cluster.nodesWith('key'), cluster.node('b').clockIssue]).toEqual([[], undefined]);
 });
 
 it('a clock that stays ahead gains nothing from the correction of the other', () => {
-  const cluster = start(['a', 'b']);
+  const cluster = new ScriptedCluster(['a', 'b']);
   setClocks(cluster, ['a', 'b'], HOUR_MS);
   call(cluster, 'a', OP_SET, 'before');
   cluster.world.run(SECOND_MS);

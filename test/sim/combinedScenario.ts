@@ -11,21 +11,19 @@
  * - After healing, the owners of each key agree, every node reads it, and the status is healthy.
  * - Large collections keep their acknowledged edits (`editWorkload.ts`).
  */
+
 import { type Random, seededRandom } from '../../src/base/random.js';
-import type { Config } from '../../src/config/config.js';
 import { statusName } from '../../src/protocol/status.js';
 import type { Strategy } from '../../src/topology/topology.js';
-import { simulatedConfig } from './config.js';
+import { Cluster } from './cluster.js';
 import { EditWorkload } from './editWorkload.js';
-import { FullNode, Volume } from './fullNode.js';
+import type { FullNode } from './fullNode.js';
 import { ANOMALIES, type Command, checkHistory } from './history.js';
 import type { Host } from './host.js';
 import { randomProfiles } from './hostProfile.js';
-import { addressOf } from './memberNode.js';
 import { OrderWorkload } from './orderWorkload.js';
 import { QuorumWorkload, type RecordedOperation } from './quorumWorkload.js';
-import { ACKED_MIN, type Report } from './report.js';
-import { TcpNetwork } from './tcpLinks.js';
+import { ACKED_MIN, type Report, reportOn } from './report.js';
 import { World } from './world.js';
 
 /** By seed modulo 4. Multi-master, the default, has the most ways to go wrong. */
@@ -39,7 +37,6 @@ const ROUNDS = 2;
 const STEP_MS = 20;
 /** The offset of one clock. Two differ by less than the default `max-skew` of 500 ms. */
 const SKEW_MAX_MS = 225;
-const SETTLE_MAX_MS = 60_000;
 /** Time for requests to complete or time out, and for hints and repair to finish. */
 const QUIET_MS = 6_000;
 /** Time without faults before, between and after the rounds. */
@@ -64,17 +61,13 @@ function describe(operation: RecordedOperation): string {
 }
 
 class CombinedScenario {
-  readonly #seed: number;
   readonly #world: World;
   /** Separate from the world's, so that a seed keeps its faults when the traffic changes. */
   readonly #random: Random;
-  readonly #network: TcpNetwork;
+  readonly #cluster: Cluster;
   readonly #workload: QuorumWorkload;
   readonly #ordered: OrderWorkload;
   readonly #edits: EditWorkload;
-  readonly #config: Config;
-  readonly #nodes = new Map<Host, FullNode>();
-  readonly #volumes = new Map<Host, Volume>();
   readonly #violations = new Set<string>();
   readonly #faults: Record<string, number> = { cut: 0, skew: 0, kill: 0 };
   readonly #sentDuringFaults: RecordedOperation[] = [];
@@ -82,29 +75,18 @@ class CombinedScenario {
   #isWorking = true;
 
   constructor(seed: number) {
-    this.#seed = seed;
     this.#world = new World(seed, randomProfiles(seed));
     this.#random = seededRandom(seed ^ 0x2545f491);
-    this.#network = new TcpNetwork(this.#world);
     this.#workload = new QuorumWorkload(this.#world);
     this.#ordered = new OrderWorkload(seededRandom(seed ^ 0x61c88647));
     this.#edits = new EditWorkload(this.#world, seed);
-    const length = this.#random.below(3) === 0 ? 4 : 3;
-    const join = Array.from({ length }, () => addressOf(this.#world.addHost())).join(',');
+    this.#world.addHosts(this.#random.below(3) === 0 ? 4 : 3);
     const strategy = STRATEGIES[seed % STRATEGIES.length];
-    this.#config = simulatedConfig({ cluster: 'sim', join, strategy, replicas: 3 });
+    this.#cluster = new Cluster(this.#world, { strategy, replicas: 3 });
   }
 
   #start(host: Host): void {
-    host.start(() => {
-      const volume = this.#volumes.get(host) ?? new Volume(host);
-      this.#volumes.set(host, volume);
-      const { onExecute } = this.#ordered;
-      const [config, network] = [this.#config, this.#network];
-      const node = new FullNode({ host, volume, config, network, onExecute });
-      this.#nodes.set(host, node);
-      return node;
-    });
+    this.#cluster.launch(host, { onExecute: this.#ordered.onExecute });
   }
 
   get #acked(): number {
@@ -116,10 +98,8 @@ class CombinedScenario {
   }
 
   #kill(host: Host, wipe: boolean): void {
-    host.crash(wipe);
-    this.#nodes.delete(host);
+    this.#cluster.crash(host, wipe);
     this.#killedMs.set(host.id, this.#world.nowMs);
-    if (wipe) this.#volumes.delete(host);
     this.#count('kill');
     if (wipe) this.#count('wipe');
   }
@@ -127,7 +107,7 @@ class CombinedScenario {
   #work(): void {
     const { random, scheduler, nowMs } = this.#world;
     if (!this.#isWorking) return;
-    const nodes = [...this.#nodes.values()];
+    const nodes = this.#cluster.all;
     const node = nodes[random.below(nodes.length)] as FullNode;
     this.#workload.sendRandom(node);
     if (random.below(ORDERED_EVERY) === 0) this.#ordered.sendRandom(node);
@@ -139,17 +119,16 @@ class CombinedScenario {
   #runRound(withJoin: boolean): void {
     const [world, random] = [this.#world, this.#random];
     const { network, scheduler, nowMs } = world;
-    const hosts = [...this.#nodes.keys()];
+    const hosts = this.#cluster.hosts;
     const take = (): Host => hosts.splice(random.below(hosts.length), 1)[0] as Host;
     const [a, b, bystander] = [take(), take(), take()];
     const first = this.#workload.history.length;
-    for (const host of this.#nodes.keys())
+    for (const host of this.#cluster.hosts)
       host.skewMs = random.below(2 * SKEW_MAX_MS) - SKEW_MAX_MS;
     // The ends of the cut do not see each other's versions, so their skew matters most.
     a.skewMs = random.below(2) === 0 ? SKEW_MAX_MS : -SKEW_MAX_MS;
     this.#count('skew');
-    network.cut(addressOf(a), addressOf(b));
-    network.cut(addressOf(b), addressOf(a));
+    world.cut(a, b);
     this.#count('cut');
     const victim = random.below(4) === 0 ? bystander : a;
     const wipe = random.below(4) === 0;
@@ -167,10 +146,10 @@ class CombinedScenario {
   }
 
   #issues(): string[] {
-    return [...this.#nodes].flatMap(([{ id }, node]) => [
+    return [...this.#cluster.nodes].flatMap(([id, node]) => [
       ...node.healthIssues().map((issue) => `${id} reports: ${issue}`),
       ...(node.isRecovering ? [`${id} is recovering`] : []),
-      ...(node.view.topology?.target.members.length === this.#nodes.size
+      ...(node.view.topology?.target.members.length === this.#cluster.nodes.size
         ? []
         : [`${id} does not have all nodes as members`]),
     ]);
@@ -178,23 +157,19 @@ class CombinedScenario {
 
   /** Runs until every node reports a healthy cluster. */
   #settle(): void {
-    const untilMs = this.#world.nowMs + SETTLE_MAX_MS;
-    do this.#world.run(1_000);
-    while (this.#issues().length > 0 && this.#world.nowMs < untilMs);
+    this.#world.run(1_000);
+    this.#world.runUntil(() => this.#issues().length === 0, 1_000);
     for (const issue of this.#issues()) this.#violations.add(`not healthy after healing: ${issue}`);
   }
 
   #checkConvergence(): void {
-    const nodes = [...this.#nodes.values()];
+    const copiesOf = (key: string) => this.#cluster.holdersOf(key).map((it) => it.peek(key));
     const diverged = this.#workload.keys.find((key) => {
-      const owners = nodes.filter(({ view }) => view.holds(Buffer.from(key)));
-      const states = owners.map((owner) => owner.peek(key));
+      const states = copiesOf(key);
       const distinct = new Set(states.map(({ status, value }) => `${status} ${value}`));
-      return owners.length !== 3 || distinct.size > 1;
+      return states.length !== 3 || distinct.size > 1;
     });
     if (diverged !== undefined) this.#violations.add(`the owners of ${diverged} did not converge`);
-    const copiesOf = (key: string) =>
-      nodes.filter(({ view }) => view.holds(Buffer.from(key))).map((owner) => owner.peek(key));
     for (const it of this.#edits.checkConvergence(copiesOf)) this.#violations.add(it);
     for (const it of this.#edits.checkAcknowledged(copiesOf)) this.#violations.add(it);
   }
@@ -202,7 +177,7 @@ class CombinedScenario {
   #readAllKeys(): void {
     const { history, keys } = this.#workload;
     const first = history.length;
-    for (const node of this.#nodes.values()) for (const key of keys) this.#workload.read(node, key);
+    for (const node of this.#cluster.all) for (const key of keys) this.#workload.read(node, key);
     this.#world.run(1_000);
     const failed = history.slice(first).find(({ outcome }) => outcome !== 'ok');
     if (failed !== undefined) this.#violations.add(`failed after healing: ${describe(failed)}`);
@@ -261,17 +236,11 @@ class CombinedScenario {
     this.#checkHistory();
     this.#checkProgress();
     this.#checkOrder();
-    for (const host of world.hosts.values()) host.crash(false);
-    const report = {
-      seed: this.#seed,
-      nodes: world.hosts.size,
-      acked: this.#acked,
-      faultsFired: this.#faults,
-      simulatedMs: world.nowMs,
-      events: world.scheduler.count,
-      hash: world.trace.hash,
-      violations: [...this.#violations],
-    };
+    const report = reportOn(
+      world,
+      { acked: this.#acked, faultsFired: this.#faults },
+      this.#violations,
+    );
     return { report, history: this.#workload.history };
   }
 }

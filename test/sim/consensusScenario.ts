@@ -16,7 +16,7 @@ import { FaultInjector } from './faults.js';
 import type { Host } from './host.js';
 import { addressOf, createMemberNode } from './memberNode.js';
 import { hardStateStoreOf, restoreWhenDemoted } from './metadataNode.js';
-import type { Report } from './report.js';
+import { type Report, reportOn } from './report.js';
 import { World } from './world.js';
 
 const BOOTSTRAP_MS = 30_000;
@@ -80,7 +80,7 @@ class ConsensusScenario {
     this.#seed = seed;
     this.#world = new World(seed);
     const count = 3 + this.#world.random.below(5);
-    const hosts = Array.from({ length: count }, () => this.#world.addHost());
+    const hosts = this.#world.addHosts(count);
     this.#join = hosts.map(addressOf);
   }
 
@@ -182,16 +182,11 @@ class ConsensusScenario {
     injector.stop();
     world.run(HEALING_MS);
     if (!this.#history.quorumLost) this.#checkAgreement('healing');
-    return {
-      seed: this.#seed,
-      nodes: this.#hosts.length,
-      acked: this.#history.acked + this.#echoes.acked,
-      faultsFired: injector.fired,
-      simulatedMs: world.nowMs,
-      events: world.scheduler.count,
-      hash: world.trace.hash,
-      violations: [...new Set([...this.#history.violations, ...this.#echoes.violations])],
-    };
+    return reportOn(
+      world,
+      { acked: this.#history.acked + this.#echoes.acked, faultsFired: injector.fired },
+      [...this.#history.violations, ...this.#echoes.violations],
+    );
   }
 
   /** Checks that all nodes are members of the same topology. */

@@ -18,10 +18,8 @@ const set = (key: string, level = LEVEL_ONE) => ({ opcode: OP_SET, key, value: '
 
 /** Four nodes with three copies of each key. By default, the clock of `a` is ahead. */
 function start(strategy: Strategy = 'multi-master', skews: Record<string, number> = { a: 400 }) {
-  const cluster = new ScriptedCluster('a', 'b', 'c', 'd');
+  const cluster = new ScriptedCluster('abcd', { flags: { strategy } });
   for (const [id, skewMs] of Object.entries(skews)) cluster.world.host(id).skewMs = skewMs;
-  cluster.limitSkew(500);
-  cluster.useStrategy(strategy);
   cluster.world.run(5 * SECOND_MS);
   // Node d never sees the versions of the first key, and node a those of the second.
   const keys = [cluster.keyWithOwners('a', 'b', 'c'), cluster.keyWithOwners('b', 'c', 'd')];
@@ -120,9 +118,9 @@ test('a silent member makes the outcome unknown until it is known to be down', (
   cluster.cut('c', ['a', 'b', 'd']);
   expect(cluster.call('d', { ...CLEAR, deadlineMs: 300 }).status).toBe(STATUS.OUTCOME_UNKNOWN);
   expect(cluster.nodesWith(fast)).toEqual(['c']);
-  cluster.node('d').view.setDown(['c']);
+  cluster.setDown(['c'], ['d']);
   expect(cluster.call('d', CLEAR).status).toBe(STATUS.OK);
-  cluster.node('d').view.setDown([]);
+  cluster.setDown([]);
   cluster.world.network.heal();
   cluster.world.run(10 * SECOND_MS);
   expect(cluster.nodesWith(fast)).toEqual([]);

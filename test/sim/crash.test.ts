@@ -1,5 +1,3 @@
-/** The Redis clients of a healthy node, while another node fails. */
-import { setImmediate } from 'node:timers/promises';
 import { afterEach, describe, expect, it } from 'vitest';
 import { indirectRequest } from '../../src/cluster/requests/forwarding/peerRequests.js';
 import { requestFrame } from '../../src/protocol/request.js';
@@ -97,18 +95,11 @@ it('a write that a frozen owner has not answered is not repeated, and undoes no 
 
 describe('while a master is cut off, and not declared dead', () => {
   async function start() {
-    const cluster = new ScriptedCluster('a', 'b', 'c');
-    cluster.world.network.conditions.jitterMs = 0;
-    cluster.world.run(8 * SECOND_MS);
+    const cluster = new ScriptedCluster('abc');
     const key = cluster.keyWithOwners('a', 'b', 'c');
     const socket = new RespSocket(cluster, 'b');
     await socket.send(['mset', ...[key, ...KEYS].flatMap((it) => [it, 'old'])]);
-    const run = async (ms: number): Promise<void> => {
-      for (let n = 0; n < ms; n += 5) {
-        cluster.world.run(5);
-        await setImmediate();
-      }
-    };
+    const run = (ms: number): Promise<void> => cluster.world.runAsync(ms, 5);
     await run(SECOND_MS);
     const cut = (): void => cluster.cut('a', ['b', 'c']);
     return { cluster, key, socket, run, cut };
@@ -204,9 +195,8 @@ describe('while a master is cut off, and not declared dead', () => {
 
 describe('when a master fails, a node that is still demoted and lacks the key', () => {
   async function start() {
-    const cluster = new ScriptedCluster('a', 'b', 'c', 'd', 'e');
+    const cluster = new ScriptedCluster('abcde');
     const { world } = cluster;
-    world.run(8 * SECOND_MS);
     const key = cluster.keyWithOwners('a', 'b', 'c');
     world.host('b').crash(false);
     cluster.setFailed(['b']);
@@ -214,15 +204,12 @@ describe('when a master fails, a node that is still demoted and lacks the key', 
     expect(await new RespSocket(cluster, 'd').send(['set', key, 'old'])).toBe('+OK');
     world.run(SECOND_MS);
     cluster.start('b');
-    const setDown = (ids: readonly string[]): void => {
-      for (const id of 'bcde') cluster.node(id).view.setDown(ids);
-    };
     // Its links come up, but the others deliver nothing to it until they have seen it alive.
     world.run(3);
     world.host('a').crash(false);
-    setDown([]);
+    cluster.setDown([]);
     expect(cluster.nodesWith(key)).not.toContain('b');
-    return { cluster, key, socket: new RespSocket(cluster, 'b'), setDown };
+    return { cluster, key, socket: new RespSocket(cluster, 'b') };
   }
 
   it('reads a copy that is in sync while the master is silent', async () => {
@@ -231,8 +218,8 @@ describe('when a master fails, a node that is still demoted and lacks the key', 
   });
 
   it('reads and writes that copy once the master is declared dead', async () => {
-    const { cluster, key, socket, setDown } = await start();
-    setDown(['a']);
+    const { cluster, key, socket } = await start();
+    cluster.setDown(['a']);
     expect(await socket.send(['get', key])).toBe('$3 old');
     expect(await socket.send(['set', key, 'new'])).toBe('+OK');
     expect(cluster.node('c').peek(key).value).toBe('new');

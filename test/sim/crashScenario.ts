@@ -8,23 +8,21 @@
  * - A write is acknowledged, or has an unknown outcome. The `setter` has that only for the writes
  *   that were sent before the fault was noticed, and is not held up by a kill.
  */
+
 import { type Random, seededRandom } from '../../src/base/random.js';
-import type { Config } from '../../src/config/config.js';
 import { STATUS, statusName } from '../../src/protocol/status.js';
-import { simulatedConfig } from './config.js';
+import { Cluster } from './cluster.js';
 import { CrashWorkload, type Operation } from './crashWorkload.js';
-import { FullNode, Volume } from './fullNode.js';
+import { type FullNode, Volume } from './fullNode.js';
 import type { Host } from './host.js';
 import { addressOf } from './memberNode.js';
-import type { Report } from './report.js';
+import { type Report, reportOn } from './report.js';
 import { createStore } from './store.js';
-import { TcpNetwork } from './tcpLinks.js';
-import { World } from './world.js';
+import { WAIT_MAX_MS, World } from './world.js';
 
 const NETWORK = { delayMs: 0.5, jitterMs: 0.5 };
 const STEP_MS = 10;
 const BURST = 12;
-const SETTLE_MAX_MS = 60_000;
 const LAG_MAX_MS = 60;
 const SKEW_MAX_MS = 40;
 /** A fault ends before the node is declared dead, around that time, or after the failover. */
@@ -47,29 +45,22 @@ const FAULTS = [
 type Fault = (typeof FAULTS)[number];
 
 class CrashScenario {
-  readonly #seed: number;
   readonly #world: World;
   readonly #random: Random;
-  readonly #network: TcpNetwork;
-  readonly #config: Config;
+  readonly #cluster: Cluster;
   readonly #threads: number;
-  readonly #nodes = new Map<Host, FullNode>();
-  readonly #volumes = new Map<Host, Volume>();
   readonly #violations: string[] = [];
   readonly #faults: Record<string, number> = {};
   #acked = 0;
 
   constructor(seed: number) {
     const random = seededRandom(seed ^ 0x68e31da4);
-    this.#seed = seed;
     this.#world = new World(seed);
     this.#random = random;
-    this.#network = new TcpNetwork(this.#world);
-    const hosts = Array.from({ length: seed % 2 ? 3 : 5 }, () => this.#world.addHost());
+    const hosts = this.#world.addHosts(seed % 2 ? 3 : 5);
     for (const host of hosts) host.skewMs = seed % 3 ? random.below(SKEW_MAX_MS) : 0;
     this.#threads = 2 * random.below(2);
-    this.#config = simulatedConfig({
-      cluster: 'sim',
+    this.#cluster = new Cluster(this.#world, {
       join: hosts.slice(0, 3).map(addressOf).join(','),
       strategy: seed % 5 === 4 ? 'primary-replica' : 'multi-master',
       replicas: 2 + random.below(2),
@@ -79,33 +70,18 @@ class CrashScenario {
 
   #start(host: Host): void {
     const lagMs = this.#random.below(LAG_MAX_MS);
-    host.start(() => {
-      const volume =
-        this.#volumes.get(host) ?? new Volume(host, createStore(host, 2 + this.#threads));
-      this.#volumes.set(host, volume);
-      const shared = { config: this.#config, network: this.#network, threads: this.#threads };
-      const node = new FullNode({ ...shared, host, volume, replicationDelayMs: () => lagMs });
-      this.#nodes.set(host, node);
-      return node;
-    });
-  }
-
-  #isStable(): boolean {
-    const { size } = this.#world.hosts;
-    return [...this.#nodes.values()].every(
-      ({ isReady, view }) =>
-        isReady &&
-        view.topology?.previous === undefined &&
-        view.hasConfirmedRoles &&
-        view.down.length === 0 &&
-        view.inSyncMembers.length === size,
-    );
+    const threads = this.#threads;
+    const volume =
+      this.#cluster.volumes.get(host.id) ?? new Volume(host, createStore(host, 2 + threads));
+    this.#cluster.launch(host, { volume, threads, replicationDelayMs: () => lagMs });
   }
 
   #runUntilStable(step: () => void): void {
-    const endMs = this.#world.nowMs + SETTLE_MAX_MS;
-    while (!this.#isStable() && this.#world.nowMs < endMs) step();
-    if (!this.#isStable()) this.#violations.push('the cluster did not become stable');
+    const { isStable, all } = this.#cluster;
+    const isDone = (): boolean => isStable() && all.every(({ view }) => view.down.length === 0);
+    const endMs = this.#world.nowMs + WAIT_MAX_MS;
+    while (!isDone() && this.#world.nowMs < endMs) step();
+    if (!isDone()) this.#violations.push('the cluster did not become stable');
   }
 
   /** Returns the function that ends the fault. */
@@ -115,12 +91,11 @@ class CrashScenario {
     if (kind === 'kill after lost responses') {
       network.fail('connections', addressOf(own), addressOf(victim));
       this.#world.run(LAG_MAX_MS);
-      this.#network.abortTo(victim);
+      this.#cluster.tcp.abortTo(victim);
       network.heal();
     }
     if (kind.startsWith('kill')) {
-      victim.crash(false);
-      this.#nodes.delete(victim);
+      this.#cluster.crash(victim);
       return () => this.#start(victim);
     }
     if (kind === 'freeze') {
@@ -128,17 +103,11 @@ class CrashScenario {
       return () => victim.resume();
     }
     for (const other of hosts.values()) {
-      const [a, b] = [addressOf(other), addressOf(victim)];
       if (other === victim) continue;
-      if (kind === 'reset') network.fail('connections', a, b);
-      else
-        for (const [from = '', to = ''] of [
-          [a, b],
-          [b, a],
-        ])
-          network.cut(from, to);
+      if (kind === 'reset') network.fail('connections', addressOf(other), addressOf(victim));
+      else this.#world.cut(other, victim);
     }
-    if (kind === 'reset') this.#network.abortTo(victim);
+    if (kind === 'reset') this.#cluster.tcp.abortTo(victim);
     return () => network.heal();
   }
 
@@ -210,7 +179,7 @@ class CrashScenario {
         ? status === STATUS.OUTCOME_UNKNOWN || status === STATUS.UNAVAILABLE
         : status === STATUS.OUTCOME_UNKNOWN && (kind === 'reset' || sentMs < noticedMs);
     if (status !== STATUS.OK && !mayFail) return `${what} got ${statusName(status)}`;
-    const goesOn = kind === 'kill' && this.#config.cluster.strategy === 'multi-master';
+    const goesOn = kind === 'kill' && this.#cluster.config.cluster.strategy === 'multi-master';
     // While the roles move, every request for the keys concerned waits briefly.
     const isPrompt = (client === 'reader' || (client === 'setter' && goesOn)) && answeredMs < endMs;
     const maxMs = DELAY_MAX_MS[kind === 'kill' ? kind : 'other'] + 2 * SKEW_MAX_MS;
@@ -226,19 +195,9 @@ class CrashScenario {
     Object.assign(world.network.conditions, NETWORK);
     for (const fault of FAULTS) {
       const victim = others[this.#random.below(others.length)] as Host;
-      this.#runFault(fault, this.#nodes.get(own) as FullNode, victim);
+      this.#runFault(fault, this.#cluster.node(own.id), victim);
     }
-    for (const host of world.hosts.values()) host.crash(false);
-    return {
-      seed: this.#seed,
-      nodes: world.hosts.size,
-      acked: this.#acked,
-      faultsFired: this.#faults,
-      simulatedMs: world.nowMs,
-      events: world.scheduler.count,
-      hash: world.trace.hash,
-      violations: this.#violations,
-    };
+    return reportOn(world, { acked: this.#acked, faultsFired: this.#faults }, this.#violations);
   }
 }
 

@@ -7,16 +7,19 @@
  *
  * The holder has every acknowledged write, so none may be lost. If its log is salvaged too, the
  * writes that no copy has any more may be lost, but no transaction may be torn.
+ *
+ * Random damage seldom hits a write that matters. So in half of the seeds it is aimed at an
+ * acknowledged transaction that the absent owner lacks.
  */
 import { type Random, seededRandom } from '../../src/base/random.js';
 import { loadScriptEngine } from '../../src/redis/scripting/evalCommands.js';
 import { BURST, DEMOTION_MS } from '../support/queue/queueFaults.js';
 import { pick, QueueViolation, QueueWorkload } from '../support/queue/queueWorkload.js';
-import { QUEUE_SETTINGS, type Queue } from '../support/queue/transactions.js';
+import { hasTtl, isPlainSet, QUEUE_SETTINGS, type Queue } from '../support/queue/transactions.js';
 import { findCopiedWrites } from './faultPairs.js';
 import type { LoggedVolume } from './loggedVolume.js';
 import { SimulatedQueueCluster } from './queueCluster.js';
-import type { Report } from './report.js';
+import { type Report, reportOn } from './report.js';
 import { World } from './world.js';
 
 const FAULTS = [
@@ -64,18 +67,40 @@ function damage(random: Random, bytes: Uint8Array, offset: number): void {
   else bytes[offset] = (bytes[offset] ?? 0) ^ (1 + random.below(255));
 }
 
-function damageLog(random: Random, volume: LoggedVolume, fault: Fault): void {
+/** Damages the block that has `text` or, without one, a random block. */
+function damageLog(random: Random, volume: LoggedVolume, fault: Fault, text?: string): void {
+  const { device, logFiles } = volume;
   // The journals are trees by then. Their edits make each transaction depend on the one before.
-  const files = fault === 'two salvages' ? volume.logFiles.slice(-1) : volume.logFiles;
-  const path = fault === 'damaged end' ? (files.at(-1) as string) : pick(random, files);
-  const bytes = volume.device.get(path).slice();
+  const files = fault === 'two salvages' ? logFiles.slice(-1) : logFiles;
+  const offsetIn = (path: string): number =>
+    text === undefined ? -1 : Buffer.from(device.get(path)).lastIndexOf(text);
+  const path =
+    logFiles.findLast((it) => offsetIn(it) >= 0) ??
+    (fault === 'damaged end' ? (files.at(-1) as string) : pick(random, files));
+  const bytes = device.get(path).slice();
   const range = fault === 'damaged end' ? Math.min(END_BYTES, bytes.length) : bytes.length;
-  damage(random, bytes, bytes.length - 1 - random.below(range));
-  volume.device.put(path, bytes);
+  const offset = offsetIn(path);
+  damage(random, bytes, offset >= 0 ? offset : bytes.length - 1 - random.below(range));
+  device.put(path, bytes);
+}
+
+/**
+ * Returns the journal entry of a transaction that was sent after `sinceMs` and acknowledged. That
+ * is the last one for a damaged end, and otherwise the first, on which the others depend.
+ */
+function entryToDamage({ workload }: Round, queue: Queue, fault: Fault, sinceMs: number) {
+  const { writes = [] } = workload.histories.find((it) => it.queue === queue) ?? {};
+  const transactions = writes.filter(
+    (it) => it.outcome === 'acknowledged' && it.sentMs > sinceMs && !isPlainSet(it) && !hasTtl(it),
+  );
+  const write = transactions.at(fault === 'damaged end' ? -1 : 0);
+  return write && `${write.name}  `;
 }
 
 async function runRound(round: Round, fault: Fault, queue: Queue): Promise<void> {
-  const { cluster, workload, random } = round;
+  const { world, cluster, workload, random } = round;
+  const mayAim = fault === 'damaged end' || fault === 'two salvages';
+  const isAimed = mayAim && (world.seed - 1) % (2 * FAULTS.length) < FAULTS.length;
   const owners = cluster.ownersOf(queue);
   const victim = pick(random, owners);
   const others = owners.filter((id) => id !== victim);
@@ -88,17 +113,20 @@ async function runRound(round: Round, fault: Fault, queue: Queue): Promise<void>
     await workload.workDuring(cluster.stop(away, pick(random, ['SIGKILL', 'SIGTERM'])));
     await workload.work(random.below(DEMOTION_MS));
   }
+  const aloneSinceMs = cluster.nowMs;
   await workload.awaitProgress([holder]);
+  if (isAimed) await workload.work(500, 3);
   await workload.work(BURST.forMs, BURST.stepMs);
   // Without further writes, no later block shows that the last ones were synced.
-  if (random.below(2) === 0) await cluster.sleep(1_500);
+  if (!isAimed && random.below(2) === 0) await cluster.sleep(1_500);
   cluster.note(`kill ${holder} and ${victim}, and then: ${fault}`);
   for (const id of [holder, victim]) await cluster.stop(id, 'SIGKILL');
   if (restore) restore();
   const damaged = restore ? [] : fault === 'two salvages' ? [victim, holder] : [victim];
+  const entry = isAimed ? entryToDamage(round, queue, fault, aloneSinceMs) : undefined;
   for (const id of damaged) {
-    if (fault !== 'two salvages' && random.below(3) === 0) await cluster.powerOff(id);
-    damageLog(random, cluster.volumeOf(id), fault);
+    if (fault !== 'two salvages' && !isAimed && random.below(3) === 0) await cluster.powerOff(id);
+    damageLog(random, cluster.volumeOf(id), fault, entry);
     cluster.note(`  salvage of ${id}: ${JSON.stringify(cluster.volumeOf(id).salvage())}`);
   }
   if (fault === 'two salvages') await allowLossOfUncopied(round);
@@ -129,7 +157,7 @@ export async function runDamage(seed: number): Promise<Report> {
   const threads = pick(random, [0, 0, 2]);
   // A durable database with 16384 partitions doubles the cost of a seed.
   const settings = { replicas, ...(seed % 9 !== 0 && { 'unsharded-databases': '2,3' }) };
-  for (let n = 0; n < size; n++) world.addHost();
+  world.addHosts(size);
   Object.assign(world.network.conditions, { delayMs: 1, jitterMs: 2 });
   const cluster = new SimulatedQueueCluster(world, { ...FLAGS, ...settings }, threads);
   cluster.note(JSON.stringify({ ...settings, size, threads }));
@@ -154,16 +182,9 @@ export async function runDamage(seed: number): Promise<Report> {
     if (!(error instanceof QueueViolation)) throw error;
     violations.push(...error.message.split('\n'), ['events:', ...cluster.events].join('\n    '));
   }
-  for (const host of world.hosts.values()) host.crash(false);
-  return {
-    seed,
-    nodes: size,
-    acked: workload.count('acknowledged'),
-    isScripted: true,
-    faultsFired: { [fault]: 1 },
-    simulatedMs: world.nowMs,
-    events: world.scheduler.count,
-    hash: world.trace.hash,
+  return reportOn(
+    world,
+    { acked: workload.count('acknowledged'), isScripted: true, faultsFired: { [fault]: 1 } },
     violations,
-  };
+  );
 }

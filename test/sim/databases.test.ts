@@ -3,10 +3,12 @@
  * more nodes than copies, with their databases swapped in the second. A request that behaves
  * differently outside database 0, or reaches another database, changes what a tenant sees.
  */
+
 import { setTimeout } from 'node:timers/promises';
 import { expect, it } from 'vitest';
 import { clearTarget } from '../../src/base/databases.js';
 import { seededRandom } from '../../src/base/random.js';
+import { Volume } from './fullNode.js';
 // Loaded in advance, so that no request times out while the first call waits for it.
 import '../../src/redis/calls/callRunner.js';
 import { COMMANDS } from '../../src/protocol/commands.js';
@@ -58,7 +60,7 @@ function outcomeOf(response: ResponseReader): string {
 class Run {
   /** Each request and its outcome. */
   readonly history: string[] = [];
-  readonly #cluster = new ScriptedCluster(...IDS);
+  readonly #cluster = new ScriptedCluster(IDS);
   readonly #random = seededRandom(seed);
   readonly #databases: readonly number[];
   readonly #versions = new Map<string, bigint>();
@@ -141,7 +143,6 @@ class Run {
   async run(): Promise<void> {
     const down = this.#pick(IDS);
     const third = Math.ceil(CALLS.length / 3);
-    this.#setDown([]);
     for (const [n, command] of CALLS.entries()) {
       if (n === third) {
         this.#cluster.world.host(down).crash(false);
@@ -187,21 +188,12 @@ it('a migration waits while a noeviction database of the new owner is full', () 
     { database: 1, bytes: 64 * 1024, mode: 'noeviction' },
     { database: 2, bytes: 2 * 1024 * 1024, mode: 'evict' },
   ] as const;
-  cluster.start('b', createStore(world.host('b'), 2, quotas));
-  let isCommitted = false;
-  const addressOf = (id: string): string => world.host(id).address;
-  for (const id of ['a', 'b']) {
-    const commit = (): void => {
-      isCommitted = true;
-    };
-    cluster
-      .node(id)
-      .createRebalancer(addressOf, { isController: () => id === 'a', commit })
-      .start();
-  }
+  const host = world.host('b');
+  cluster.start('b', { volume: new Volume(host, createStore(host, 2, quotas)) });
+  cluster.accepted = ['commit'];
   world.run(20 * SECOND_MS);
-  expect(isCommitted).toBe(false);
+  expect(cluster.topology.previous).toBeDefined();
   run(wire.OP_DELETE, keys.slice(2));
   world.run(20 * SECOND_MS);
-  expect(isCommitted).toBe(true);
+  expect(cluster.topology.previous).toBeUndefined();
 });

@@ -18,7 +18,7 @@ import type { KeyspaceCommand } from '../../src/redis/engine/redisCommand.js';
 import { loadScriptEngine } from '../../src/redis/scripting/evalCommands.js';
 import type { Strategy } from '../../src/topology/topology.js';
 import { RespSocket } from './respSocket.js';
-import { ScriptedCluster, SECOND_MS } from './scriptedCluster.js';
+import { ScriptedCluster } from './scriptedCluster.js';
 
 const OWNERS = ['a', 'b', 'c'];
 const FAR_SECONDS = '4000000000';
@@ -126,9 +126,7 @@ class Cluster extends ScriptedCluster {
   #runs = 0;
 
   constructor(strategy: Strategy = 'multi-master') {
-    super(...OWNERS, 'd');
-    if (strategy !== 'multi-master') this.useStrategy(strategy);
-    this.world.run(8 * SECOND_MS);
+    super([...OWNERS, 'd'], { flags: { strategy } });
     this.tag = `{${this.keyWithOwners(...OWNERS)}}`;
   }
 
@@ -139,11 +137,7 @@ class Cluster extends ScriptedCluster {
   }
 
   setLevel(level: ConsistencyLevel): void {
-    for (const node of this.nodes.values()) node.defaultLevel = level;
-  }
-
-  setDown(ids: string[]): void {
-    for (const { view } of this.nodes.values()) view.setDown(ids);
+    for (const node of this.nodes.values()) node.setDefaultLevel(level);
   }
 
   async createFixtures(): Promise<this> {
@@ -310,7 +304,7 @@ it('a request without a level gets the default of the node where it arrives', ()
     const statuses = cluster.callAll(id, [get, one, get]).map(({ status }) => status);
     expect(statuses).toEqual([STATUS.UNAVAILABLE, STATUS.NOT_FOUND, STATUS.UNAVAILABLE]);
   }
-  cluster.node('d').defaultLevel = 'one';
+  cluster.node('d').setDefaultLevel('one');
   // Nothing is relayed until the masters have taken over the keys of c.
   cluster.world.run(200);
   const { relayed } = cluster.node('d');
@@ -320,7 +314,7 @@ it('a request without a level gets the default of the node where it arrives', ()
 
 it('a lone node meets every level', async () => {
   const cluster = new ScriptedCluster('a');
-  cluster.node('a').defaultLevel = 'all';
+  cluster.node('a').setDefaultLevel('all');
   const socket = new RespSocket(cluster, 'a');
   expect(await socket.send(['mset', 'x', '1', 'y', '2'])).toBe('+OK');
   expect(await socket.send(['get', 'y'])).toBe('$1 2');

@@ -20,7 +20,7 @@ import {
 import { applyEdit, canonical, editCall, pack } from '../support/collections.js';
 import type { Element, Operation } from '../support/elements.js';
 import { decodeElements } from '../support/packedElements.js';
-import type { KeyState } from './dataNode.js';
+import type { KeyState } from './peek.js';
 import type { World } from './world.js';
 
 export interface EditTarget {

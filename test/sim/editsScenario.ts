@@ -14,17 +14,19 @@ import type { Strategy } from '../../src/topology/topology.js';
 import { edit } from '../support/edits.js';
 import type { Operation } from '../support/elements.js';
 import { Rig } from '../support/rig.js';
-import { DataNode } from './dataNode.js';
 import { contentOf, editRequest, editResult } from './editWorkload.js';
+import { type FullNode, Volume } from './fullNode.js';
 import type { Host } from './host.js';
-import type { Report } from './report.js';
+import { type Report, reportOn } from './report.js';
+import { ScriptedCluster } from './scriptedCluster.js';
 import { createStore } from './store.js';
-import { topologyOf } from './topology.js';
 import { World } from './world.js';
 
 const STRATEGIES: readonly Strategy[] = ['chain', 'multi-master', 'primary-replica'];
-/** The lanes below these belong to the node's pipeline and to its observer. */
-const WRITER_LANES = [2, 3, 4, 5];
+/** With several I/O threads, a node sends all edits in the order of their tickets. */
+const THREADS = 2;
+/** The lanes below these belong to the node's threads and to its observer. */
+const WRITER_LANES = [4, 5, 6, 7];
 const KEYS = ['{tag}0', '{tag}1', '{tag}2'] as const;
 const ELEMENTS = 120;
 const PADDING_BYTES = 200;
@@ -36,39 +38,36 @@ const SLOW_DELAY_MS = 30;
 
 interface Member {
   readonly host: Host;
-  readonly node: DataNode;
+  readonly node: FullNode;
   readonly lanes: readonly Rig[];
 }
 
 class EditsScenario {
-  readonly #seed: number;
   readonly #world: World;
+  readonly #cluster: ScriptedCluster;
   /** In the order of the keys' owners, so the first one executes all edits. */
   readonly #members: readonly [Member, ...Member[]];
   readonly #violations = new Set<string>();
   #edits = 0;
 
   constructor(seed: number) {
-    this.#seed = seed;
     this.#world = new World(seed);
-    // No jitter, because a real link preserves order.
-    Object.assign(this.#world.network.conditions, { jitterMs: 0 });
-    const hosts = [0, 1, 2].map(() => this.#world.addHost());
-    const strategy = STRATEGIES[seed % STRATEGIES.length] as Strategy;
-    const topology = { ...topologyOf(hosts, 1), strategy };
-    const members: Member[] = [];
-    for (const host of hosts) {
-      host.start(() => {
-        const store = createStore(host, 2 + WRITER_LANES.length);
-        const node = new DataNode(host, topology, undefined, true, store);
-        node.view.confirm(topology.version);
-        members.push({ host, node, lanes: WRITER_LANES.map((lane) => new Rig({}, lane, store)) });
-        return node;
-      });
-    }
-    const [owners = []] = members[0]?.node.view.groupsOf(Buffer.from(KEYS[0])) ?? [];
-    const ordered = owners.flatMap(({ id }) => members.filter(({ host }) => host.id === id));
-    this.#members = ordered as [Member, ...Member[]];
+    const world = this.#world;
+    world.addHosts(3);
+    const cluster = new ScriptedCluster(world.hosts.keys(), {
+      world,
+      flags: { strategy: STRATEGIES[seed % STRATEGIES.length] },
+      nodeOptions: (host) => {
+        const store = createStore(host, 2 + THREADS + WRITER_LANES.length);
+        return { volume: new Volume(host, store), threads: THREADS };
+      },
+    });
+    this.#cluster = cluster;
+    this.#members = cluster.ownersOf(KEYS[0]).map((id): Member => {
+      const node = cluster.node(id);
+      const lanes = WRITER_LANES.map((lane) => new Rig({}, lane, node.store));
+      return { host: world.host(id), node, lanes };
+    }) as [Member, ...Member[]];
   }
 
   #push(paddingBytes = 0): Operation {
@@ -106,25 +105,25 @@ class EditsScenario {
   }
 
   #requestThroughEachNode(): void {
-    const { network } = this.#world;
+    const { tcp } = this.#cluster;
     const [key] = KEYS;
     const read = elementsRequest(Buffer.from(key), 0, [0, 1]);
     for (const { node } of this.#members) {
       for (const level of [LEVEL_ONE, LEVEL_QUORUM]) {
-        const { sentBytes } = network;
+        const { sentBytes } = tcp;
         this.#edit(node, key, level, [node]);
         node.send({ ...read, level }, ({ status }) => {
           if (status !== STATUS.OK) this.#violations.add(`a read got status ${status}`);
         });
         this.#world.run(REQUEST_MS);
-        if (network.sentBytes - sentBytes >= ELEMENTS * PADDING_BYTES)
+        if (tcp.sentBytes - sentBytes >= ELEMENTS * PADDING_BYTES)
           this.#violations.add('a forwarded request moved a whole collection');
       }
     }
   }
 
   /** Sends an edit, which the nodes in `required` must have when it is acknowledged. */
-  #edit(node: DataNode, key: string, level: number, required: readonly DataNode[]): void {
+  #edit(node: FullNode, key: string, level: number, required: readonly FullNode[]): void {
     let isAcknowledged = false;
     node.send(editRequest(key, TYPE_LIST, [this.#push()], level), (response) => {
       isAcknowledged = response.status === STATUS.OK;
@@ -151,7 +150,6 @@ class EditsScenario {
 
   run(): Report {
     const world = this.#world;
-    world.run(SETTLE_MS);
     this.#editOnLanes();
     this.#requestThroughEachNode();
     this.#editAfterLoss();
@@ -159,17 +157,7 @@ class EditsScenario {
       const contents = this.#members.map(({ node }) => contentOf(TYPE_LIST, node.peek(key)));
       if (new Set(contents).size > 1) this.#violations.add('the owners did not converge');
     }
-    for (const { node } of this.#members) node.stop();
-    return {
-      seed: this.#seed,
-      nodes: this.#members.length,
-      acked: this.#edits,
-      faultsFired: {},
-      simulatedMs: world.nowMs,
-      events: world.scheduler.count,
-      hash: world.trace.hash,
-      violations: [...this.#violations],
-    };
+    return reportOn(world, { acked: this.#edits, faultsFired: {} }, this.#violations);
   }
 }
 

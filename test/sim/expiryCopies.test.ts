@@ -19,7 +19,7 @@ const key = 'key';
 
 /** Three nodes whose clocks differ within the skew limit, after their first repairs. */
 function skewedCluster() {
-  const cluster = new ScriptedCluster('a', 'b', 'c');
+  const cluster = new ScriptedCluster('abc');
   const { world, nodes } = cluster;
   world.host('b').skewMs = 200;
   world.host('c').skewMs = -150;
@@ -31,7 +31,7 @@ function skewedCluster() {
   /** A write from a peer is not replicated further, so only `a` has it. */
   const writeOnlyToA = (): void => {
     const record = { flags: FLAG_EXPIRY | FLAG_VERSION, version: BigInt(nowMs) << 22n };
-    nodes.get('a')?.callAs(PEER, { ...item, ...record, id: 1, opcode: OP_MERGE }, () => {});
+    cluster.node('a').send({ ...item, ...record, opcode: OP_MERGE }, () => {}, PEER);
     world.run(SECOND_MS);
     expect(cluster.nodesWith(key)).toEqual(['a']);
   };

@@ -1,22 +1,17 @@
 /** A cluster that has grown from a node without seeds. */
+
 import { expect, it } from 'vitest';
 import { callRequest, outcomeOf } from '../support/calls.js';
-import { simulatedConfig } from './config.js';
-import { FullNode, Volume } from './fullNode.js';
+import { Cluster, configFor } from './cluster.js';
+import type { FullNode } from './fullNode.js';
 import type { Host } from './host.js';
-import { addressOf } from './memberNode.js';
-import { TcpNetwork } from './tcpLinks.js';
 import { World } from './world.js';
 
 const SETTLE_MS = 15_000;
 
 it('a single node with a new data directory edits at once', () => {
   const world = new World(1);
-  const host = world.addHost();
-  const config = simulatedConfig({ cluster: 'sim', 'data-dir': '/data' });
-  const network = new TcpNetwork(world);
-  const node = new FullNode({ host, config, network, volume: new Volume(host) });
-  host.start(() => node);
+  const node = new Cluster(world, { 'data-dir': '/data' }).launch(world.addHost());
   world.run(100);
   let reply = '';
   node.send(callRequest(0, ['incr counter']), (response) => {
@@ -28,15 +23,10 @@ it('a single node with a new data directory edits at once', () => {
 
 it.each(['stopped', 'killed'])('a first node that was %s resets no collection', (how) => {
   const world = new World(1);
-  const network = new TcpNetwork(world);
+  const cluster = new Cluster(world);
   const firstHost = world.addHost();
-  const start = (host: Host): FullNode => {
-    const seeds = host !== firstHost && { join: addressOf(firstHost) };
-    const config = simulatedConfig({ cluster: 'sim', ...seeds });
-    const node = new FullNode({ host, config, network, volume: new Volume(host) });
-    host.start(() => node);
-    return node;
-  };
+  const start = (host: Host): FullNode =>
+    cluster.launch(host, { config: configFor(host === firstHost ? [] : [firstHost]) });
   const replies: string[] = [];
   const call = (node: FullNode, ...commands: string[]): void =>
     node.send(callRequest(0, commands), (response) => {
@@ -46,8 +36,8 @@ it.each(['stopped', 'killed'])('a first node that was %s resets no collection', 
   world.run(SETTLE_MS);
   call(second, 'sadd {a}set old', 'incrby {a}counter 1000');
   world.run(1_000);
-  if (how === 'killed') firstHost.crash(true);
-  else first.leave(() => firstHost.crash(true));
+  if (how === 'killed') cluster.crash(firstHost, true);
+  else first.leave(() => cluster.crash(firstHost, true));
   while (firstHost.running) world.run(100);
   world.run(500);
 

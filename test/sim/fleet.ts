@@ -1,4 +1,5 @@
 /** A cluster of simulated nodes with all cluster modules, for scripted tests. */
+
 import { expect } from 'vitest';
 import { type AdminDeps, ClusterAdmin } from '../../src/admin/admin.js';
 import { recoveredTopology } from '../../src/cluster/metadata/forcedRecovery.js';
@@ -9,11 +10,8 @@ import { STATUS } from '../../src/protocol/status.js';
 import { LEVEL_QUORUM, NAMESPACE_STRONG, OP_GET, OP_SET } from '../../src/protocol/wire.js';
 import type { Strategy, Topology } from '../../src/topology/topology.js';
 import { topologyDigest } from '../../src/topology/topologyCodec.js';
-import { simulatedConfig } from './config.js';
-import { FullNode, Volume } from './fullNode.js';
-import { addressOf } from './memberNode.js';
+import { Cluster, configFor } from './cluster.js';
 import { RaftDisk } from './raftDisk.js';
-import { TcpNetwork } from './tcpLinks.js';
 import { World } from './world.js';
 
 export const STEP_MS = 50;
@@ -31,53 +29,32 @@ export interface FleetOptions {
 }
 
 /** Nodes named by one letter each. Fails the test if two topologies have the same version. */
-export class Fleet {
-  readonly world: World;
-  readonly nodes = new Map<string, FullNode>();
+export class Fleet extends Cluster {
   readonly #options: FleetOptions;
-  readonly #network: TcpNetwork;
-  readonly #volumes = new Map<string, Volume>();
   readonly #digests = new Map<string, string>();
   readonly #raftDisks = new Map<string, RaftDisk>();
   #keys: string[] = [];
 
   constructor(ids: string, options: FleetOptions = {}) {
+    super(new World(options.seed ?? 1));
     this.#options = options;
-    this.world = new World(options.seed ?? 1);
-    this.#network = new TcpNetwork(this.world);
     for (const id of ids) this.world.addHost(id);
     for (const id of ids) this.start(id, ids);
     this.expectHealthy(ids);
     this.write();
   }
 
-  node(id: string): FullNode {
-    return this.nodes.get(id) as FullNode;
-  }
-
   start(id: string, seeds = [...this.nodes.keys()].join(''), settings: Flags = {}): void {
     const { world } = this;
     const { hasDataDir, strategy = 'multi-master' } = this.#options;
     const host = world.hosts.get(id) ?? world.addHost(id);
-    const join = [...seeds].map((seed) => addressOf(world.host(seed))).join();
-    const flags = simulatedConfig({
-      cluster: 'sim',
-      join,
-      strategy,
-      ...this.#options.settings,
-      ...settings,
-    });
+    const hosts = [...seeds].map((seed) => world.host(seed));
+    const flags = configFor(hosts, { strategy, ...this.#options.settings, ...settings });
     const config = hasDataDir ? { ...flags, dataDir: id } : flags;
-    const volume = this.#volumes.get(id) ?? new Volume(host);
-    if (hasDataDir) this.#volumes.set(id, volume);
     const raft = hasDataDir ? (this.#raftDisks.get(id) ?? new RaftDisk(host)) : 'memory';
     if (raft !== 'memory') this.#raftDisks.set(id, raft);
-    host.start(() => {
-      const node = new FullNode({ host, config, volume, raft, network: this.#network });
-      node.view.onTopology(() => this.#record(node.view.topology as Topology));
-      this.nodes.set(id, node);
-      return node;
-    });
+    const { view } = this.launch(host, { config, raft });
+    view.onTopology(() => this.#record(view.topology as Topology));
   }
 
   #record(topology: Topology): void {
@@ -88,8 +65,7 @@ export class Fleet {
   }
 
   kill(id: string): void {
-    this.world.host(id).crash(!this.#options.hasDataDir);
-    this.nodes.delete(id);
+    this.crash(this.world.host(id), !this.#options.hasDataDir);
   }
 
   /** Kills a node, and keeps of its data directory only what belongs to the cache. */
@@ -106,9 +82,7 @@ export class Fleet {
   }
 
   until(what: string, isDone: () => boolean): void {
-    const endMs = this.world.nowMs + WAIT_MS;
-    while (!isDone() && this.world.nowMs < endMs) this.world.run(STEP_MS);
-    if (isDone()) return;
+    if (this.world.runUntil(isDone, STEP_MS, WAIT_MS)) return;
     const issues = [...this.nodes].map(([id, node]) => `${id}: ${node.healthIssues()}`);
     expect.fail(`timed out before ${what}; ${issues.join('; ')}`);
   }

@@ -7,22 +7,21 @@ import type { Request } from '../../src/protocol/request.js';
 import { SessionToken } from '../../src/protocol/sessionToken.js';
 import { STATUS } from '../../src/protocol/status.js';
 import { LEVEL_ONE, LEVEL_QUORUM, OP_GET, OP_INCR, OP_SET } from '../../src/protocol/wire.js';
-import type { DataNode } from './dataNode.js';
 import { ScriptedCluster, SECOND_MS } from './scriptedCluster.js';
 
 const OWNERS = ['a', 'b', 'c'];
 
 /** Sets up three nodes and a key that is migrating to a fourth, `d`. */
 function startMigration(): { cluster: ScriptedCluster; key: string } {
-  const cluster = new ScriptedCluster(...OWNERS);
+  const cluster = new ScriptedCluster(OWNERS);
   const keys = Array.from({ length: 20 }, (_, n) => `key ${n}`);
   for (const key of keys) cluster.send('a', OP_SET, key);
   cluster.world.run(SECOND_MS);
   cluster.admit('d');
-  cluster.start('d');
+  const { view, cluster: services } = cluster.start('d');
+  services.rebalancer.stop();
   cluster.world.run(SECOND_MS / 10);
-  const view = cluster.nodes.get('d')?.view;
-  const key = keys.find((candidate) => view?.owns(Buffer.from(candidate)));
+  const key = keys.find((candidate) => view.owns(Buffer.from(candidate)));
   if (key === undefined) throw new Error('none of the keys migrates to d');
   return { cluster, key };
 }
@@ -59,12 +58,11 @@ it('a new owner does not report a miss while the old owners are slow', () => {
 });
 
 it('a hedged read returns the first response', () => {
-  const cluster = new ScriptedCluster(...OWNERS, 'd');
-  const { world, nodes } = cluster;
-  const { view } = nodes.get('d') as DataNode;
+  const cluster = new ScriptedCluster([...OWNERS, 'd']);
+  const { world } = cluster;
+  const { view } = cluster.node('d');
   const keys = Array.from({ length: 50 }, (_, n) => `key ${n}`);
   const key = keys.find((candidate) => !view.owns(Buffer.from(candidate))) ?? '';
-  world.run(SECOND_MS);
   for (const [n, { id }] of view.route(Buffer.from(key)).entries()) {
     world.host(id).pause(300 + n * 10 * SECOND_MS);
   }
@@ -74,10 +72,10 @@ it('a hedged read returns the first response', () => {
 });
 
 it('a read with a token does not miss a write on an unreachable owner', () => {
-  const cluster = new ScriptedCluster(...OWNERS, 'd');
+  const cluster = new ScriptedCluster([...OWNERS, 'd']);
   const { world, nodes } = cluster;
   const keys = Array.from({ length: 50 }, (_, n) => `key ${n}`);
-  const { view } = nodes.get('d') as DataNode;
+  const { view } = cluster.node('d');
   const key = keys.find((candidate) => !view.owns(Buffer.from(candidate))) ?? '';
   const [first = '', ...others] = view.route(Buffer.from(key)).map(({ id }) => id);
   const statuses: number[] = [];
@@ -90,7 +88,6 @@ it('a read with a token does not miss a write on an unreachable owner', () => {
     });
     world.run(2 * SECOND_MS);
   };
-  world.run(SECOND_MS);
   cluster.cut(first, others);
   send(first, { opcode: OP_SET, value: 'v' });
   cluster.cut(first, ['d']);
@@ -99,19 +96,19 @@ it('a read with a token does not miss a write on an unreachable owner', () => {
 });
 
 it('a forwarded write with a token succeeds if the owner pauses after it has responded', () => {
-  const cluster = new ScriptedCluster(...OWNERS, 'd');
+  const cluster = new ScriptedCluster([...OWNERS, 'd']);
   const { world } = cluster;
-  world.run(SECOND_MS);
   const key = cluster.keyWithOwners(...OWNERS);
   let status: number | undefined;
   cluster.node('d').sendWithToken(new SessionToken(), { opcode: OP_SET, key }, (response) => {
     status = response.status;
   });
   for (let step = 0; step < 10_000 && cluster.nodesWith(key).length === 0; step++) world.run(0.01);
-  for (const id of OWNERS) world.host(id).pause(SECOND_MS);
+  for (const id of OWNERS) world.host(id).pause(Number.POSITIVE_INFINITY);
   world.run(SECOND_MS / 2);
   // The request for the write's watermark is still unanswered.
   expect(status).toBeUndefined();
+  for (const id of OWNERS) world.host(id).resume();
   world.run(SECOND_MS);
   expect(status).toBe(STATUS.OK);
 });

@@ -1,8 +1,7 @@
 /** A full or failed disk on some nodes of a cluster of complete nodes. */
 import { describe, expect, it } from 'vitest';
 import { STRATEGIES } from '../../src/config/config.js';
-import { type Request, requestFrame } from '../../src/protocol/request.js';
-import { ResponseReader } from '../../src/protocol/responseReader.js';
+import type { Request } from '../../src/protocol/request.js';
 import { SessionToken } from '../../src/protocol/sessionToken.js';
 import { STATUS } from '../../src/protocol/status.js';
 import {
@@ -13,90 +12,55 @@ import {
   OP_SCAN,
   OP_SET,
 } from '../../src/protocol/wire.js';
-import { simulatedConfig } from './config.js';
-import { FullNode, Volume } from './fullNode.js';
-import type { Host } from './host.js';
-import { addressOf } from './memberNode.js';
-import { type CallResult, ScriptedCluster } from './scriptedCluster.js';
-import { TcpNetwork } from './tcpLinks.js';
+import { type CallResult, Cluster } from './cluster.js';
+import { ScriptedCluster } from './scriptedCluster.js';
 import { World } from './world.js';
 
 const KEYS = Array.from({ length: 8 }, (_, n) => `key ${n}`);
 
-class DiskCluster {
-  readonly world = new World(1);
-  readonly nodes: FullNode[] = [];
+class DiskCluster extends Cluster {
   /** While roles change, a client has to retry after UNAVAILABLE. */
   retries = 0;
-  readonly #disks: { readonly host: Host; readonly volume: Volume }[] = [];
 
+  /** The nodes are named `0`, `1` and so on. */
   constructor(length: number, strategy: string, replicas = 3) {
-    const network = new TcpNetwork(this.world);
-    const hosts = Array.from({ length }, () => this.world.addHost());
-    const join = hosts.map((host) => addressOf(host)).join(',');
-    const config = simulatedConfig({ cluster: 'sim', join, replicas, strategy });
-    for (const host of hosts) {
-      host.start(() => {
-        const volume = new Volume(host);
-        const node = new FullNode({ host, volume, config, network });
-        this.#disks.push({ host, volume });
-        this.nodes.push(node);
-        return node;
-      });
-    }
+    const world = new World(1);
+    const hosts = Array.from({ length }, (_, n) => world.addHost(`${n}`));
+    super(world, { replicas, strategy });
+    for (const host of hosts) this.launch(host);
     this.settle();
   }
 
-  runUntil(isDone: () => boolean, stepMs: number): void {
-    const endMs = this.world.nowMs + 60_000;
-    while (!isDone() && this.world.nowMs < endMs) this.world.run(stepMs);
-    expect(isDone()).toBe(true);
-  }
-
   settle(): void {
-    const isSettled = (node: FullNode): boolean =>
-      node.isReady &&
-      node.view.placement?.members.length === this.nodes.length &&
-      node.healthIssues().length === 0;
-    this.runUntil(() => this.nodes.every(isSettled), 100);
+    expect(this.world.runUntil(this.isHealthy, 100)).toBe(true);
     this.world.run(5_000);
   }
 
   /** With `canSaveState`, only the data log is affected, as when space is merely low. */
   setDisk(index: number, status: number, canSaveState = status === STATUS.OK): void {
-    const disk = this.#disks[index];
-    if (disk === undefined) throw new Error(`there is no node ${index}`);
-    disk.volume.store.rejectWrites(status);
-    disk.host.disk.isFull = !canSaveState;
+    this.node(`${index}`).store.rejectWrites(status);
+    this.world.host(`${index}`).disk.isFull = !canSaveState;
   }
 
-  call(index: number, request: Omit<Request, 'id'>, retries = this.retries): CallResult {
-    const results: CallResult[] = [];
-    const connection = this.nodes[index]?.connect((bytes) => {
-      const response = new ResponseReader();
-      response.reset(bytes);
-      response.next();
-      results.push({ status: response.status, value: Buffer.from(response.body()).toString() });
-    });
-    connection?.receive(requestFrame({ ...request, id: 1 }));
-    this.runUntil(() => results.length > 0, 1);
-    connection?.close();
-    const result = results[0] as CallResult;
+  request(index: number, request: Omit<Request, 'id'>, retries = this.retries): CallResult {
+    const result = this.call(`${index}`, request);
     if (result.status !== STATUS.UNAVAILABLE || retries === 0) return result;
     this.world.run(50);
-    return this.call(index, request, retries - 1);
+    return this.request(index, request, retries - 1);
   }
 
   /** Writes all keys through one node, and returns the distinct statuses. */
   write(index: number, value: string, level = 0): number[] {
-    const results = KEYS.map((key) => this.call(index, { opcode: OP_SET, key, value, level }));
+    const results = KEYS.map((key) => this.request(index, { opcode: OP_SET, key, value, level }));
     this.world.run(100);
     return [...new Set(results.map(({ status }) => status))];
   }
 
   /** Reads all keys through one node, and returns the distinct values. */
   read(index: number, level = 0): string[] {
-    return [...new Set(KEYS.map((key) => this.call(index, { opcode: OP_GET, key, level }).value))];
+    return [
+      ...new Set(KEYS.map((key) => this.request(index, { opcode: OP_GET, key, level }).value)),
+    ];
   }
 }
 
@@ -107,9 +71,9 @@ describe.each(STRATEGIES)('%s', (strategy) => {
     ['a failed data log', 4, STATUS.DISK_FAILED, true],
   ])('serves all keys through all nodes despite %s on one of %i', (_, size, status, canSave) => {
     const cluster = new DiskCluster(size, strategy);
-    const indexes = [...cluster.nodes.keys()];
+    const indexes = [...cluster.all.keys()];
     const increment = (index: number): number[] =>
-      KEYS.map((key) => cluster.call(index, { opcode: OP_INCR, key: `${key} n` }).status);
+      KEYS.map((key) => cluster.request(index, { opcode: OP_INCR, key: `${key} n` }).status);
     expect(cluster.write(0, 'before')).toEqual([STATUS.OK]);
     cluster.setDisk(0, status, canSave);
     cluster.world.run(8_000);
@@ -121,7 +85,7 @@ describe.each(STRATEGIES)('%s', (strategy) => {
       }
       expect(increment(index)).toEqual(KEYS.map(() => STATUS.OK));
     }
-    expect(cluster.call(0, { opcode: OP_SCAN }).status).toBe(STATUS.UNAVAILABLE);
+    expect(cluster.request(0, { opcode: OP_SCAN }).status).toBe(STATUS.UNAVAILABLE);
 
     // The node has missed writes, and may not know yet that it is demoted.
     cluster.setDisk(0, STATUS.OK);
@@ -131,10 +95,10 @@ describe.each(STRATEGIES)('%s', (strategy) => {
     cluster.settle();
     for (const index of indexes) expect(cluster.read(index)).toEqual(['after']);
     for (const key of KEYS) {
-      const { value } = cluster.call(0, { opcode: OP_GET, key: `${key} n` });
+      const { value } = cluster.request(0, { opcode: OP_GET, key: `${key} n` });
       expect(value).toBe(String(size + 1));
     }
-    expect(cluster.call(0, { opcode: OP_SCAN }).status).toBe(STATUS.OK);
+    expect(cluster.request(0, { opcode: OP_SCAN }).status).toBe(STATUS.OK);
   });
 
   it('names the cause, and serves reads, if no other owner can take over', () => {
@@ -146,13 +110,12 @@ describe.each(STRATEGIES)('%s', (strategy) => {
       expect(cluster.write(index, 'before').sort()).toEqual([STATUS.OK, STATUS.DISK_FULL]);
       expect(cluster.read(index)).toEqual(['before']);
     }
-    expect(cluster.call(1, { opcode: OP_SCAN }).status).toBe(STATUS.OK);
+    expect(cluster.request(1, { opcode: OP_SCAN }).status).toBe(STATUS.OK);
   });
 });
 
 it('forwards the first write after the disk is full, and rejects level all unapplied', () => {
-  const cluster = new ScriptedCluster('a', 'b', 'c');
-  cluster.world.run(5_000);
+  const cluster = new ScriptedCluster('abc');
   cluster.node('a').store.rejectWrites(STATUS.DISK_FULL);
   expect(cluster.call('a', { opcode: OP_SET, key: 'k', value: '1' }).status).toBe(STATUS.OK);
   cluster.world.run(2_000);

@@ -8,7 +8,9 @@ import type { AdminHandler } from '../../src/admin/operations.js';
 import { recoveryReason } from '../../src/admin/readiness.js';
 import { statusDocument } from '../../src/admin/status.js';
 import type { Logger } from '../../src/base/logger.js';
+import { interrupt } from '../../src/base/task.js';
 import { type ClusterNode, startServices } from '../../src/cluster/clusterNode.js';
+import type { HardStateStore } from '../../src/cluster/metadata/metadataService.js';
 import type { RemoteReport } from '../../src/cluster/remote/remoteCluster.js';
 import { RemoteClusters, type ReplicationParts } from '../../src/cluster/remote/remoteClusters.js';
 import type { CheckpointStore, SavedCheckpoints } from '../../src/cluster/repair/checkpoints.js';
@@ -16,6 +18,7 @@ import type { ClearBaseline, ClearBaselineStore } from '../../src/cluster/repair
 import type { ShutdownMarker } from '../../src/cluster/repair/rejoin/recoveryGate.js';
 import type { RepairStats } from '../../src/cluster/repair/repairStats.js';
 import type { OutboxLimits } from '../../src/cluster/replication/outbox.js';
+import type { PeerLag } from '../../src/cluster/replication/peerLag.js';
 import { Replicator, type ReplicatorDeps } from '../../src/cluster/replicator.js';
 import {
   createClusterState,
@@ -33,10 +36,14 @@ import type { PositionTable } from '../../src/persistence/wal/positionTable.js';
 import type { LogLink } from '../../src/pipeline/executor.js';
 import type { ScriptRequest } from '../../src/pipeline/scriptCacheLink.js';
 import { limitsOf } from '../../src/pipeline/sessions/limits.js';
+import { Session } from '../../src/pipeline/sessions/session.js';
+import { TokenState } from '../../src/pipeline/sessions/tokenState.js';
 import { SharedState } from '../../src/pipeline/sharedState.js';
+import type { ConsistencyLevel } from '../../src/protocol/consistencyLevel.js';
 import { type Request, requestFrame } from '../../src/protocol/request.js';
 import { RequestReader } from '../../src/protocol/requestReader.js';
 import { ResponseReader } from '../../src/protocol/responseReader.js';
+import type { SessionToken } from '../../src/protocol/sessionToken.js';
 import { STATUS } from '../../src/protocol/status.js';
 import { RedisCallRunner, type RunnerQueue } from '../../src/redis/calls/callRunner.js';
 import { CLIENT, type Principal, principalOfPeer } from '../../src/security/principal.js';
@@ -45,11 +52,12 @@ import type { StoreLane } from '../../src/store/lane.js';
 import type { Store } from '../../src/store/store.js';
 import { ClusterView } from '../../src/topology/view.js';
 import { localScripts } from '../support/localScripts.js';
+import { SILENT_LOG } from '../support/silentLog.js';
 import { simulateFutex, simulateWakeups } from '../support/simulatedWakeups.js';
-import { CallbackSession, type KeyState, peekKey, SILENT_LOG } from './dataNode.js';
 import type { Host, Process } from './host.js';
 import { createMemberNode } from './memberNode.js';
 import { hardStateStoreOf } from './metadataNode.js';
+import { type KeyState, peekKey } from './peek.js';
 import type { RaftDisk } from './raftDisk.js';
 import { createStore } from './store.js';
 import type { AcceptedConnection, TcpNetwork } from './tcpLinks.js';
@@ -110,6 +118,8 @@ export interface FullNodeDeps {
   /** I/O threads, which take turns between events. The store needs two more lanes than this. */
   readonly threads?: number;
   readonly log?: Logger;
+  /** Replaces the cluster state on the host's disk. */
+  readonly hardStateStore?: HardStateStore;
   /** Where the node keeps its Raft groups. Without this, it has no strong keyspace. */
   readonly raft?: RaftDisk | 'memory' | undefined;
   /** Of the writes that it keeps for each peer. */
@@ -120,6 +130,25 @@ export interface FullNodeDeps {
   readonly replicationDelayMs?: (address: string) => number;
   /** Sees the requests and calls that the core has run. */
   readonly onExecute?: (frame: Uint8Array) => void;
+}
+
+/** A session that passes its responses to a callback. */
+class CallbackSession extends Session {
+  readonly #onResponses: (responses: Uint8Array) => void;
+
+  constructor(principal: Principal, onResponses: (responses: Uint8Array) => void) {
+    super(principal);
+    this.#onResponses = onResponses;
+  }
+
+  override deliver(responses: Uint8Array): boolean {
+    this.#onResponses(new Uint8Array(responses));
+    return false;
+  }
+
+  override overflow(): void {
+    throw new Error('a simulated session exceeded its buffer limit');
+  }
 }
 
 function fail(error: unknown): never {
@@ -195,6 +224,10 @@ export class FullNode implements Process {
   readonly #strong: StrongKeyspace | undefined;
   #isRunning = true;
   #connections = 0;
+  /** The connection of `sendFrame`, and the callbacks of its requests by id. */
+  #client: AcceptedConnection | undefined;
+  readonly #pending = new Map<number, (response: ResponseReader) => void>();
+  #nextId = 1;
 
   constructor(deps: FullNodeDeps) {
     this.#deps = deps;
@@ -359,7 +392,7 @@ export class FullNode implements Process {
     return startServices(network, {
       config,
       runtime: { clock, timers, random },
-      hardStateStore: hardStateStoreOf(host),
+      hardStateStore: this.#deps.hardStateStore ?? hardStateStoreOf(host),
       port: CLIENT_PORT,
       log: this.#deps.log ?? SILENT_LOG,
       view: this.view,
@@ -378,6 +411,43 @@ export class FullNode implements Process {
 
   get isRunning(): boolean {
     return this.#isRunning;
+  }
+
+  /** The main thread. */
+  get thread(): ServerThread {
+    return this.#thread;
+  }
+
+  get store(): Store {
+    return this.#deps.volume.store;
+  }
+
+  /** Changes `--consistency`, as a reload of the configuration does. */
+  setDefaultLevel(consistency: ConsistencyLevel): void {
+    for (const thread of [this.#thread, ...this.#ioThreads])
+      thread.setLimits({ ...thread.limits, consistency });
+  }
+
+  lags(): PeerLag[] {
+    return this.#replicator.lags();
+  }
+
+  /** The number of writes that peers have not acknowledged. */
+  get lag(): number {
+    return this.lags().reduce((sum, { records }) => sum + records, 0);
+  }
+
+  get hintBytes(): number {
+    return this.#replicator.hintBytes;
+  }
+
+  get clockIssue(): string | undefined {
+    return this.#replicator.clockIssue;
+  }
+
+  /** Makes all later repairs fail, because they would hide the writes that replication loses. */
+  stopRepairs(): void {
+    this.#replicator.repairs.operations.plan = interrupt;
   }
 
   get repairStats(): RepairStats {
@@ -425,6 +495,42 @@ export class FullNode implements Process {
     this.#thread.pipeline.call(principal, requestFrame({ ...request, id: 0 }), (response) => {
       if (this.#isRunning) callback(response);
     });
+  }
+
+  /**
+   * Sends requests in one frame, always on the same connection. `callback` gets each response and
+   * the index of its request.
+   */
+  sendFrame(
+    requests: readonly Omit<Request, 'id'>[],
+    callback: (response: ResponseReader, index: number) => void,
+  ): void {
+    const frames = requests.map((request, index) => {
+      const id = this.#nextId++;
+      this.#pending.set(id, (response) => callback(response, index));
+      return requestFrame({ ...request, id });
+    });
+    this.#client ??= this.connect((responses) => {
+      const response = new ResponseReader();
+      for (response.reset(responses); response.next(); ) {
+        this.#pending.get(response.id)?.(response);
+        this.#pending.delete(response.id);
+      }
+    });
+    this.#client.receive(Buffer.concat(frames));
+  }
+
+  /** Sends a request with a read-your-writes token, which the node updates. */
+  sendWithToken(
+    token: SessionToken,
+    request: Omit<Request, 'id'>,
+    callback: (response: ResponseReader, token: SessionToken) => void,
+  ): void {
+    const respond = (response: ResponseReader): void => {
+      if (this.#isRunning) callback(response, token);
+    };
+    const frame = requestFrame({ ...request, id: 1 });
+    this.#thread.pipeline.call(CLIENT, frame, respond, new TokenState(1, token));
   }
 
   /** Opens a client connection. With `routesToMaster`, it is routed like a Redis client's. */

@@ -7,23 +7,21 @@
  *   Unequal nodes under LRU are the exception: see `#expectHits`.
  * - No read returns a wrong, deleted or cleared value.
  */
+
 import { seededRandom } from '../../src/base/random.js';
-import { KIB, MIB } from '../../src/base/sizes.js';
-import { type Config, POLICIES, type Policy } from '../../src/config/config.js';
+import { POLICIES, type Policy } from '../../src/config/config.js';
 import { encodeLevel } from '../../src/protocol/consistencyLevel.js';
 import { type Request, requestFrame } from '../../src/protocol/request.js';
 import { ResponseReader } from '../../src/protocol/responseReader.js';
 import { FIRST_ERROR, STATUS, statusName } from '../../src/protocol/status.js';
 import { OP_CLEAR, OP_DELETE, OP_GET, OP_SET } from '../../src/protocol/wire.js';
-import { Store } from '../../src/store/store.js';
 import { SkewedLoad, type Values } from '../support/skewedLoad.js';
-import { simulatedConfig } from './config.js';
-import { FullNode, Volume } from './fullNode.js';
+import { Cluster } from './cluster.js';
+import { type FullNode, Volume } from './fullNode.js';
 import type { Host } from './host.js';
 import { randomProfiles } from './hostProfile.js';
-import { addressOf } from './memberNode.js';
-import type { Report } from './report.js';
-import { TcpNetwork } from './tcpLinks.js';
+import { type Report, reportOn } from './report.js';
+import { createSmallStore } from './store.js';
 import { World } from './world.js';
 
 const STRATEGIES = ['chain', 'multi-master', 'primary-replica'];
@@ -37,86 +35,47 @@ const STEPS_PER_UPDATE = 5;
 const STEP_MS = 30;
 /** Longer than the failure detector needs. */
 const DOWN_MS = 8000;
-const WAIT_MAX_MS = 60_000;
 
 class FullScenario {
-  readonly #seed: number;
   readonly #world: World;
-  readonly #network: TcpNetwork;
-  readonly #config: Config;
+  readonly #cluster: Cluster;
   readonly #policy: Policy;
   readonly #load: SkewedLoad;
-  readonly #nodes = new Map<Host, FullNode>();
-  readonly #volumes = new Map<Host, Volume>();
   readonly #violations = new Set<string>();
   readonly #faults: Record<string, number> = {};
   #acked = 0;
 
   constructor(seed: number) {
-    this.#seed = seed;
     this.#world = new World(seed, randomProfiles(seed));
-    this.#network = new TcpNetwork(this.#world);
-    const join = Array.from({ length: 3 }, () => addressOf(this.#world.addHost())).join(',');
+    this.#world.addHosts(3);
     const strategy = STRATEGIES[seed % STRATEGIES.length];
-    this.#config = simulatedConfig({ cluster: 'sim', join, strategy, replicas: 3 });
+    this.#cluster = new Cluster(this.#world, { strategy, replicas: 3 });
     this.#policy = READ_AWARE_POLICIES[(seed - 1) % READ_AWARE_POLICIES.length] ?? 's3fifo';
     const random = seededRandom(seed ^ 0x2545f491);
     this.#load = new SkewedLoad(random, VALUE_BYTES, (problem) => this.#violations.add(problem));
   }
 
-  #createStore({ random, profile }: Host): Store {
-    return Store.create({
-      memoryBytes: 1.5 * MIB * profile.memoryFactor,
-      segmentBytes: 8 * KIB,
-      maxValueBytes: 64 * KIB,
-      // A writer that waits for room in the feed would keep virtual time from advancing.
-      feedBytes: 8 * MIB,
-      lanes: 2,
-      build: 'release',
-      policy: this.#policy,
-      random,
-    });
-  }
-
   #start(host: Host): void {
-    host.start(() => {
-      const volume = this.#volumes.get(host) ?? new Volume(host, this.#createStore(host));
-      this.#volumes.set(host, volume);
-      const node = new FullNode({ host, volume, config: this.#config, network: this.#network });
-      this.#nodes.set(host, node);
-      return node;
-    });
-  }
-
-  #kill(host: Host, wipe: boolean): void {
-    host.crash(wipe);
-    this.#nodes.delete(host);
-    if (wipe) this.#volumes.delete(host);
+    const volume =
+      this.#cluster.volumes.get(host.id) ?? new Volume(host, createSmallStore(host, this.#policy));
+    this.#cluster.launch(host, { volume });
   }
 
   #runUntil(what: string, stepMs: number, isDone: () => boolean): void {
-    const endMs = this.#world.nowMs + WAIT_MAX_MS;
-    do this.#world.run(stepMs);
-    while (!isDone() && this.#world.nowMs < endMs);
-    if (!isDone()) this.#violations.add(`timed out until ${what}`);
+    this.#world.run(stepMs);
+    if (!this.#world.runUntil(isDone, stepMs)) this.#violations.add(`timed out until ${what}`);
   }
 
   #settle(): void {
-    const isSettled = (node: FullNode): boolean =>
-      node.isReady &&
-      node.healthIssues().length === 0 &&
-      node.view.topology?.target.members.length === this.#nodes.size &&
-      node.view.inSyncMembers.length === this.#nodes.size;
-    this.#runUntil('the cluster is healthy', 1000, () =>
-      [...this.#nodes.values()].every(isSettled),
-    );
+    const { isHealthy, isStable } = this.#cluster;
+    this.#runUntil('the cluster is healthy', 1000, () => isHealthy() && isStable());
   }
 
   /** Sends a pipeline to a random node, as a Redis client does, and waits for the responses. */
   #call(requests: readonly Omit<Request, 'id'>[]): Values {
     if (requests.length === 0) return [];
     const values = new Map<number, string | undefined>();
-    const node = [...this.#nodes.values()][this.#world.random.below(this.#nodes.size)] as FullNode;
+    const node = this.#cluster.all[this.#world.random.below(this.#cluster.nodes.size)] as FullNode;
     const response = new ResponseReader();
     const connection = node.connect((responses) => {
       for (response.reset(responses); response.next(); ) {
@@ -176,7 +135,7 @@ class FullScenario {
 
   /** Kills a node, deletes keys that it holds, runs `meanwhile`, and starts the node again. */
   #restart(host: Host, wipe: boolean, meanwhile?: () => void): void {
-    this.#kill(host, wipe);
+    this.#cluster.crash(host, wipe);
     this.#world.run(DOWN_MS);
     this.#update();
     meanwhile?.();
@@ -185,16 +144,16 @@ class FullScenario {
   }
 
   #leave(host: Host): void {
-    const { cluster, view } = this.#nodes.get(host) as FullNode;
+    const { cluster, view } = this.#cluster.node(host.id);
     cluster.decommission.start();
     this.#runUntil('the node has left', 1000, () => view.memberOf(view.self) === undefined);
-    this.#nodes.get(host)?.leave(() => this.#kill(host, true));
+    this.#cluster.node(host.id).leave(() => this.#cluster.crash(host, true));
     this.#runUntil('the node has stopped', 1000, () => !host.running);
     this.#settle();
   }
 
   #pickHost(): Host {
-    return [...this.#nodes.keys()][this.#world.random.below(this.#nodes.size)] as Host;
+    return this.#cluster.hosts[this.#world.random.below(this.#cluster.nodes.size)] as Host;
   }
 
   run(): Report {
@@ -220,17 +179,7 @@ class FullScenario {
       this.#load.onCleared();
     });
     this.#measure();
-    for (const host of world.hosts.values()) host.crash(false);
-    return {
-      seed: this.#seed,
-      nodes: world.hosts.size,
-      acked: this.#acked,
-      faultsFired: this.#faults,
-      simulatedMs: world.nowMs,
-      events: world.scheduler.count,
-      hash: world.trace.hash,
-      violations: [...this.#violations],
-    };
+    return reportOn(world, { acked: this.#acked, faultsFired: this.#faults }, this.#violations);
   }
 }
 

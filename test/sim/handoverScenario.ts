@@ -8,23 +8,21 @@
  * - Nor does a request fail once a link between two live nodes is known to be broken.
  * - When a node is cut off for 2 to 12 s, nothing is lost that another node has executed.
  */
+
 import { type Random, seededRandom } from '../../src/base/random.js';
-import type { Config } from '../../src/config/config.js';
 import { type Request, requestFrame } from '../../src/protocol/request.js';
 import { RequestReader } from '../../src/protocol/requestReader.js';
 import { ResponseReader } from '../../src/protocol/responseReader.js';
 import { FIRST_ERROR, statusName } from '../../src/protocol/status.js';
 import { OP_CALL, OP_GET, OP_INCR, OP_SET, TYPE_SET } from '../../src/protocol/wire.js';
 import type { Strategy } from '../../src/topology/topology.js';
-import { simulatedConfig } from './config.js';
+import { Cluster } from './cluster.js';
 import { editRequest } from './editWorkload.js';
-import { FullNode, Volume } from './fullNode.js';
 import type { Host } from './host.js';
 import { randomProfiles } from './hostProfile.js';
-import { addressOf } from './memberNode.js';
-import type { Report } from './report.js';
-import { type AcceptedConnection, TcpNetwork } from './tcpLinks.js';
-import { World } from './world.js';
+import { type Report, reportOn } from './report.js';
+import type { AcceptedConnection } from './tcpLinks.js';
+import { WAIT_MAX_MS, World } from './world.js';
 
 const STRATEGIES: readonly Strategy[] = [
   'chain',
@@ -39,7 +37,6 @@ const KEYS = 12;
 const PIPELINE_MAX = 4;
 /** A client that waits for replies sends no more than this. */
 const IN_FLIGHT_MAX = 48;
-const SETTLE_MAX_MS = 60_000;
 /** A silent link is reset after this time. */
 const LINK_TIMEOUT_MS = 7_000;
 /** After a cut, a connection may wait this long for its next retransmission. */
@@ -63,13 +60,9 @@ class Phase {
 }
 
 class HandoverScenario {
-  readonly #seed: number;
   readonly #world: World;
   readonly #random: Random;
-  readonly #network: TcpNetwork;
-  readonly #config: Config;
-  readonly #nodes = new Map<Host, FullNode>();
-  readonly #volumes = new Map<Host, Volume>();
+  readonly #cluster: Cluster;
   readonly #violations = new Set<string>();
   readonly #faults: Record<string, number> = {};
   readonly #pending = new Map<number, (response: ResponseReader) => void>();
@@ -83,15 +76,13 @@ class HandoverScenario {
   #acked = 0;
 
   constructor(seed: number) {
-    this.#seed = seed;
     this.#world = new World(seed, randomProfiles(seed));
     this.#random = seededRandom(seed ^ 0x2545f491);
-    this.#network = new TcpNetwork(this.#world);
-    const join = Array.from({ length: 3 }, () => addressOf(this.#world.addHost())).join(',');
+    this.#world.addHosts(3);
     const strategy = STRATEGIES[seed % STRATEGIES.length];
     const replicas = 2 + this.#random.below(2);
     const disk = this.#random.below(3) > 0 && { 'data-dir': '/simulated' };
-    this.#config = simulatedConfig({ cluster: 'sim', join, strategy, replicas, ...disk });
+    this.#cluster = new Cluster(this.#world, { strategy, replicas, ...disk });
   }
 
   #between({ min, max }: { min: number; max: number }): number {
@@ -107,25 +98,15 @@ class HandoverScenario {
       }
     };
     // A chain waits for its slowest link on each write.
-    const isChain = this.#config.cluster.strategy === 'chain';
+    const isChain = this.#cluster.config.cluster.strategy === 'chain';
     const lagMs = isChain ? 0 : this.#between(REPLICATION_DELAY_MS);
     const replicationDelayMs = (address: string): number =>
       Math.max(lagMs, (this.#stalledUntilMs.get(address) ?? 0) - this.#world.nowMs);
-    host.start(() => {
-      const volume = this.#volumes.get(host) ?? new Volume(host);
-      this.#volumes.set(host, volume);
-      const [config, network] = [this.#config, this.#network];
-      const node = new FullNode({ host, volume, config, network, onExecute, replicationDelayMs });
-      this.#nodes.set(host, node);
-      return node;
-    });
+    this.#cluster.launch(host, { onExecute, replicationDelayMs });
   }
 
   #exit(host: Host): void {
-    const isDiskless = this.#config.dataDir === undefined;
-    host.crash(isDiskless);
-    if (isDiskless) this.#volumes.delete(host);
-    this.#nodes.delete(host);
+    this.#cluster.crash(host, this.#cluster.config.dataDir === undefined);
   }
 
   #nextRequest(): Request {
@@ -166,7 +147,7 @@ class HandoverScenario {
   /** Sends requests until the condition holds. */
   #workUntil(what: string, isDone: () => boolean): void {
     const [world, random] = [this.#world, this.#random];
-    for (const endMs = world.nowMs + SETTLE_MAX_MS; !isDone(); ) {
+    for (const endMs = world.nowMs + WAIT_MAX_MS; !isDone(); ) {
       if (world.nowMs > endMs) {
         this.#violations.add(`${this.#phase.name}: timed out until ${what}`);
         return;
@@ -183,30 +164,18 @@ class HandoverScenario {
     this.#workUntil('the time is over', () => this.#world.nowMs >= endMs);
   }
 
-  #isStable(): boolean {
-    return [...this.#nodes.values()].every(
-      (node) =>
-        node.isReady &&
-        node.view.topology?.target.members.length === this.#nodes.size &&
-        node.view.topology.previous === undefined &&
-        node.view.hasConfirmedRoles &&
-        node.view.inSyncMembers.length === this.#nodes.size,
-    );
-  }
-
   /** Runs a change or a fault under load, and checks that all owners have the edits. */
   #runPhase(phase: Phase, change: () => void, mayLose?: Host): void {
     this.#phase = phase;
     this.#faults[phase.name] = 1;
     this.#work(500);
     change();
-    this.#workUntil('the cluster is stable', () => this.#isStable());
+    this.#workUntil('the cluster is stable', this.#cluster.isStable);
     this.#work(1_000);
     this.#world.run(6_000);
     for (const [member, key] of phase.members) {
       if (this.#executors.get(member) === mayLose) continue;
-      const owners = [...this.#nodes.values()].filter(({ view }) => view.holds(Buffer.from(key)));
-      if (owners.some((owner) => !owner.peek(key).value.includes(member)))
+      if (this.#cluster.holdersOf(key).some((owner) => !owner.peek(key).value.includes(member)))
         this.#violations.add(`${phase.name}: an acknowledged edit was lost`);
     }
     if (this.#pending.size > 0) this.#report(phase, 'got no response');
@@ -214,35 +183,27 @@ class HandoverScenario {
 
   /** Any node but the client's. */
   #pickHost(): Host {
-    const [, ...hosts] = this.#nodes.keys();
+    const [, ...hosts] = this.#cluster.hosts;
     return hosts[this.#random.below(hosts.length)] as Host;
   }
 
   #restart(host: Host): void {
-    this.#nodes.get(host)?.leave(() => this.#exit(host));
-    this.#workUntil('the node has stopped', () => !this.#nodes.has(host));
+    this.#cluster.node(host.id).leave(() => this.#exit(host));
+    this.#workUntil('the node has stopped', () => !host.running);
     this.#work(this.#random.below(3_000));
     this.#start(host);
   }
 
   #leave(host: Host): void {
-    const { cluster, view } = this.#nodes.get(host) as FullNode;
+    const { cluster, view } = this.#cluster.node(host.id);
     cluster.decommission.start();
     this.#workUntil('the node has left', () => view.memberOf(view.self) === undefined);
     this.#work(1_000);
     this.#exit(host);
   }
 
-  #cut(host: Host, others: readonly Host[]): void {
-    for (const other of others) {
-      this.#world.network.cut(addressOf(host), addressOf(other));
-      this.#world.network.cut(addressOf(other), addressOf(host));
-    }
-  }
-
   #cutOff(host: Host, forMs: number): void {
-    const others = [...this.#nodes.keys()].filter((other) => other !== host);
-    this.#cut(host, others);
+    this.#cluster.cut(host.id, this.#cluster.nodes.keys());
     const backoffMs = this.#random.below(TCP_BACKOFF_MAX_MS);
     this.#stalledUntilMs.set(host.address, this.#world.nowMs + forMs + backoffMs);
     this.#work(forMs);
@@ -252,7 +213,7 @@ class HandoverScenario {
 
   #breakLink(own: Host): void {
     this.#world.run(1_000);
-    this.#cut(own, [this.#pickHost()]);
+    this.#world.cut(own, this.#pickHost());
     this.#world.run(LINK_TIMEOUT_MS);
     this.#work(2_000);
     this.#world.network.heal();
@@ -261,32 +222,22 @@ class HandoverScenario {
   run(): Report {
     const world = this.#world;
     for (const host of world.hosts.values()) this.#start(host);
-    for (let ms = 0; ms < SETTLE_MAX_MS && !this.#isStable(); ms += 100) world.run(100);
+    world.runUntil(this.#cluster.isStable, 100);
     Object.assign(world.network.conditions, NETWORK);
-    const [[own, node]] = [...this.#nodes] as [[Host, FullNode]];
-    this.#client = node.connect(this.#onResponses, true);
+    const [own] = this.#cluster.hosts as [Host];
+    this.#client = this.#cluster.node(own.id).connect(this.#onResponses, true);
     this.#runPhase(new Phase('join'), () => this.#start(world.addHost()));
     this.#runPhase(new Phase('restart'), () => this.#restart(this.#pickHost()));
     this.#runPhase(new Phase('leave'), () => this.#leave(this.#pickHost()));
     // A chain acknowledges no write while one of its links is broken.
-    if (this.#config.cluster.strategy !== 'chain')
+    if (this.#cluster.config.cluster.strategy !== 'chain')
       this.#runPhase(new Phase('broken link'), () => this.#breakLink(own));
     // Most of all between the time when it is declared dead and the time when it notices.
     for (const maxMs of [5_000, CUT_MS.max]) {
       const [victim, forMs] = [this.#pickHost(), this.#between({ ...CUT_MS, max: maxMs })];
       this.#runPhase(new Phase(`cut ${maxMs}`, true), () => this.#cutOff(victim, forMs), victim);
     }
-    for (const host of world.hosts.values()) host.crash(false);
-    return {
-      seed: this.#seed,
-      nodes: world.hosts.size,
-      acked: this.#acked,
-      faultsFired: this.#faults,
-      simulatedMs: world.nowMs,
-      events: world.scheduler.count,
-      hash: world.trace.hash,
-      violations: [...this.#violations],
-    };
+    return reportOn(world, { acked: this.#acked, faultsFired: this.#faults }, this.#violations);
   }
 }
 

@@ -1,16 +1,18 @@
 /** Full nodes: every owner keeps the keys that are read at any of them. */
+
 import { describe, expect, it } from 'vitest';
 import { zipfRanks } from '../../bench/lib/zipf.js';
 import { seededRandom } from '../../src/base/random.js';
-import { KIB, MIB } from '../../src/base/sizes.js';
 import { POLICIES, type Policy } from '../../src/config/config.js';
 import { type Request, requestFrame } from '../../src/protocol/request.js';
 import { STATUS } from '../../src/protocol/status.js';
 import * as wire from '../../src/protocol/wire.js';
-import { Store } from '../../src/store/store.js';
 import type { Strategy } from '../../src/topology/topology.js';
 import { callRequest } from '../support/calls.js';
+import { Volume } from './fullNode.js';
+import type { Host } from './host.js';
 import { ScriptedCluster, SECOND_MS } from './scriptedCluster.js';
+import { createSmallStore } from './store.js';
 
 type Command = Omit<Request, 'id'>;
 
@@ -28,37 +30,25 @@ function zipfKeys(seed: number): (count: number) => string[] {
   return (count) => Array.from({ length: count }, () => `key ${nextRank()}`);
 }
 
-/** Each node has room for about 2,500 values. */
+/** Returns a volume with room for about 2,500 values. */
+function smallVolume(host: Host, policy: Policy): Volume {
+  return new Volume(host, createSmallStore(host, policy));
+}
+
 class FullCluster extends ScriptedCluster {
   readonly #policy: Policy;
-  readonly #random = seededRandom(1);
   #coldKeys = 0;
 
   constructor(policy: Policy, strategy: Strategy, ids = 'abc') {
-    super(...ids);
-    this.#policy = policy;
-    for (const id of ids) this.start(id, this.#emptyStore());
-    this.useStrategy(strategy);
-    this.world.run(SETTLE_MS);
-  }
-
-  #emptyStore(): Store {
-    return Store.create({
-      memoryBytes: 1.5 * MIB,
-      segmentBytes: 8 * KIB,
-      maxValueBytes: 64 * KIB,
-      // A writer that waits for room in the feed would keep virtual time from advancing.
-      feedBytes: 8 * MIB,
-      lanes: 2,
-      policy: this.#policy,
-      random: this.#random,
+    super(ids, {
+      flags: { strategy },
+      nodeOptions: (host) => ({ volume: smallVolume(host, policy) }),
     });
+    this.#policy = policy;
   }
 
   restartEmpty(id: string): void {
-    this.start(id, this.#emptyStore());
-    const { view } = this.node(id);
-    view.confirm(view.topology?.version ?? 0);
+    this.start(id, { volume: smallVolume(this.world.host(id), this.#policy) });
     this.world.run(SETTLE_MS);
   }
 
@@ -176,11 +166,7 @@ it('a node that owns a key again does not serve its old copy if the new one was 
   for (const id of 'abd') cluster.evict(id, key);
   expect(cluster.nodesWith(key)).toEqual(['c']);
   cluster.changeTopology({ kind: 'setWeight', id: 'd', weight: 0 });
-  const addressOf = (id: string): string => cluster.world.host(id).address;
-  for (const [id, node] of cluster.nodes) {
-    const commit = (): void => cluster.commit();
-    node.createRebalancer(addressOf, { isController: () => id === 'a', commit }).start();
-  }
+  cluster.accepted = ['commit'];
   cluster.world.run(SETTLE_MS);
   expect(cluster.node('c').view.holds(Buffer.from(key))).toBe(true);
   expect(cluster.nodesWith(key)).toEqual([]);

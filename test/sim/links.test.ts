@@ -27,9 +27,7 @@ test.each(['multi-master', 'primary-replica'] as const)(
   'with one copy and %s, both ends of a broken link keep their keys, also after a restart',
   (strategy) => {
     const fleet = new Fleet('abc', { hasDataDir: true, strategy, settings: { replicas: 1 } });
-    const [a, b] = [addressOf(fleet.world.host('a')), addressOf(fleet.world.host('b'))];
-    fleet.world.network.cut(a, b);
-    fleet.world.network.cut(b, a);
+    fleet.cut('a', 'b');
     const expectEdits = (): void => {
       fleet.world.run(10_000);
       for (const id of 'abc') {

@@ -16,7 +16,7 @@ import { labelOf, QUEUE_SETTINGS } from '../support/queue/transactions.js';
 import { addressOf } from './memberNode.js';
 import type { PathFault } from './network.js';
 import { SimulatedQueueCluster } from './queueCluster.js';
-import type { Report } from './report.js';
+import { type Report, reportOn } from './report.js';
 import { World } from './world.js';
 
 const RESUME_MS = 10_000;
@@ -81,7 +81,7 @@ export class LinkFaults {
   readonly #random: Random;
 
   constructor(world: World, size: number, settings: object = {}, threads = 0) {
-    for (let n = 0; n < size; n++) world.addHost();
+    world.addHosts(size);
     Object.assign(world.network.conditions, NETWORK);
     const flags = {
       ...QUEUE_SETTINGS,
@@ -203,16 +203,9 @@ export async function runLinks(seed: number): Promise<Report> {
     if (!(error instanceof QueueViolation)) throw error;
     violations.push(...error.message.split('\n'), ['events:', ...cluster.events].join('\n    '));
   }
-  for (const host of world.hosts.values()) host.crash(false);
-  return {
-    seed,
-    nodes: world.hosts.size,
-    acked: workload.count('acknowledged'),
-    isScripted: true,
-    faultsFired,
-    simulatedMs: world.nowMs,
-    events: world.scheduler.count,
-    hash: world.trace.hash,
+  return reportOn(
+    world,
+    { acked: workload.count('acknowledged'), isScripted: true, faultsFired },
     violations,
-  };
+  );
 }

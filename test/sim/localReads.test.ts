@@ -1,5 +1,3 @@
-/** Redis clients that have sent READONLY, on a node with a copy and on one beside such a node. */
-import { setImmediate } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';
 import { seededRandom } from '../../src/base/random.js';
 import { FLAG_DELTA, OP_INCR } from '../../src/protocol/wire.js';
@@ -12,21 +10,13 @@ const ZONES = { a: 'x', b: 'y', c: 'z', d: 'y' };
 
 /** Node a is the key's master, and b has a copy. Node d has none, but is in the zone of b. */
 async function start(strategy: Strategy, id: string) {
-  const cluster = new ScriptedCluster('a', 'b', 'c', 'd');
-  cluster.useZones(ZONES);
-  cluster.useStrategy(strategy);
-  cluster.world.run(8 * SECOND_MS);
+  const cluster = new ScriptedCluster('abcd', { zones: ZONES, flags: { strategy } });
   const key = cluster.keyWithOwners('a', 'b', 'c');
   const atMaster = new RespSocket(cluster, 'a');
   const reader = new RespSocket(cluster, id);
   await atMaster.send(['set', key, '0']);
   expect(await reader.send(['readonly'])).toBe('+OK');
-  const run = async (ms: number): Promise<void> => {
-    for (let n = 0; n < ms; n += 10) {
-      cluster.world.run(10);
-      await setImmediate();
-    }
-  };
+  const run = (ms: number): Promise<void> => cluster.world.runAsync(ms, 10);
   const get = async (socket = reader): Promise<number> =>
     Number((await socket.send(['get', key])).split(' ')[1]);
   /** Has the copy checked, and then lets the master take a write that the copy never gets. */
@@ -41,7 +31,6 @@ async function start(strategy: Strategy, id: string) {
 }
 
 it.each([
-  ['multi-master', 'b'],
   ['multi-master', 'd'],
   ['primary-replica', 'd'],
 ] as const)('under %s, %s reads the copy until it is two seconds behind', async (strategy, id) => {
@@ -50,6 +39,20 @@ it.each([
   expect(await get()).toBe(0);
   expect(await reader.send(['exists', key, key])).toBe(':2');
   await run(2 * SECOND_MS);
+  expect(await get()).toBe(1);
+});
+
+it('a node asks the master once its own copy is two seconds behind', async () => {
+  const { reader, key, run, get, makeCopyStale } = await start('multi-master', 'b');
+  await makeCopyStale();
+  expect(await get()).toBe(0);
+  expect(await reader.send(['exists', key, key])).toBe(':2');
+  await run(2 * SECOND_MS);
+  reader.write(['get', key]);
+  await run(100);
+  expect(reader.hasReply).toBe(false);
+  // The copy stands in for a silent master. Once the link has failed, reads go through node c.
+  await run(6 * SECOND_MS);
   expect(await get()).toBe(1);
 });
 

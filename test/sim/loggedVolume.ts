@@ -21,8 +21,8 @@ import { WalWriter } from '../../src/persistence/wal/writeAheadLog.js';
 import type { LogLink } from '../../src/pipeline/executor.js';
 import { Store } from '../../src/store/store.js';
 import { MemoryDevice } from '../faults/crash/memoryDevice.js';
+import { SILENT_LOG } from '../support/silentLog.js';
 import { inlineJobs, inlineWalControl } from '../unit/persistence/support/inlineCompactor.js';
-import { SILENT_LOG } from './dataNode.js';
 import { Volume } from './fullNode.js';
 import type { Host } from './host.js';
 

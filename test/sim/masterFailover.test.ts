@@ -56,11 +56,7 @@ class CounterFixture {
   }
 
   cutMasterFrom(ids: string): void {
-    const { world } = this.fleet;
-    for (const id of ids) {
-      world.network.cut(addressOf(world.host('a')), addressOf(world.host(id)));
-      world.network.cut(addressOf(world.host(id)), addressOf(world.host('a')));
-    }
+    this.fleet.cut('a', ids);
   }
 
   /** Makes `a` fail in the given way. Returns a function that brings it back. */

@@ -16,7 +16,7 @@ export class GossipCluster {
   constructor(seed: number, count: number, settleMs = 60_000, failureTimeoutMs?: number) {
     this.#failureTimeoutMs = failureTimeoutMs;
     this.world = new World(seed);
-    const hosts = Array.from({ length: count }, () => this.world.addHost());
+    const hosts = this.world.addHosts(count);
     this.#join = hosts.slice(0, 3).map(addressOf);
     for (const host of hosts) this.start(host);
     this.world.run(settleMs);

@@ -13,7 +13,7 @@ import { FaultInjector } from './faults.js';
 import type { Host } from './host.js';
 import { addressOf, createMemberNode, type MemberNode } from './memberNode.js';
 import { ReplayAttacker } from './replayAttacker.js';
-import type { Report } from './report.js';
+import { type Report, reportOn } from './report.js';
 import { World } from './world.js';
 
 const BOOTSTRAP_MS = 20_000;
@@ -82,7 +82,7 @@ class MembershipScenario {
     this.#world = new World(seed);
     const { random } = this.#world;
     const count = 3 + random.below(5);
-    const hosts = Array.from({ length: count }, () => this.#world.addHost());
+    const hosts = this.#world.addHosts(count);
     this.#key = random.fraction() < ENCRYPTED_SHARE ? random.bytes(32) : undefined;
     const seeds = 1 + random.below(count);
     this.#join = hosts.slice(0, seeds).map(addressOf);
@@ -208,16 +208,11 @@ class MembershipScenario {
       ...(this.#replayer?.violations ?? []),
     ];
     const replayed = this.#replayer === undefined ? {} : { replay: this.#replayer.sent };
-    return {
-      seed: this.#seed,
-      nodes: this.#hosts.length,
-      acked: this.#echoes.acked,
-      faultsFired: { ...fired, ...replayed },
-      simulatedMs: world.nowMs,
-      events: world.scheduler.count,
-      hash: world.trace.hash,
-      violations: [...new Set(violations)],
-    };
+    return reportOn(
+      world,
+      { acked: this.#echoes.acked, faultsFired: { ...fired, ...replayed } },
+      violations,
+    );
   }
 }
 

@@ -13,11 +13,9 @@ const SET_AND_PUBLISH = "redis.call('set', KEYS[1], ARGV[1]) redis.call('publish
 
 /** Node a is the master of `key`, and b has a copy. Node d has none, but is in the zone of b. */
 async function start(listenerId: string, strategy: Strategy = 'multi-master') {
-  const cluster = new ScriptedCluster('a', 'b', 'c', 'd');
-  cluster.useZones({ a: 'x', b: 'y', c: 'z', d: 'y' });
-  cluster.useStrategy(strategy);
-  cluster.world.run(8 * SECOND_MS);
-  // Unlike real links, these would reorder frames.
+  const zones = { a: 'x', b: 'y', c: 'z', d: 'y' };
+  const cluster = new ScriptedCluster('abcd', { zones, flags: { strategy } });
+  // The tests count round trips.
   cluster.world.network.conditions.jitterMs = 0;
   const listener = new RespSocket(cluster, listenerId);
   await listener.send(['subscribe', 'c']);
@@ -31,8 +29,7 @@ async function start(listenerId: string, strategy: Strategy = 'multi-master') {
     let ms = 0;
     for (; !isDone(ms); ms++) {
       if (ms > 10 * SECOND_MS) throw new Error('the cluster has made no progress');
-      cluster.world.run(1);
-      await setImmediate();
+      await cluster.world.runAsync(1);
     }
     return ms;
   };

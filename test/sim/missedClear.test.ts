@@ -30,7 +30,7 @@ function leave(cluster: ScriptedCluster, id: string): void {
 }
 
 function startWithKey(): ScriptedCluster {
-  const cluster = new ScriptedCluster('a', 'b', 'c');
+  const cluster = new ScriptedCluster('abc');
   cluster.send('a', OP_SET, 'cleared');
   cluster.world.run(5 * SECOND_MS);
   expect(cluster.nodesWith('cleared')).toEqual(['a', 'b', 'c']);
@@ -93,7 +93,6 @@ it('until it learns of the clear, a quorum write on it does not find them', () =
 
 it('a clear from before a node had peers does not spread, also after a restart', () => {
   const alone = new ScriptedCluster('a');
-  alone.world.run(10 * SECOND_MS);
   alone.send('a', OP_CLEAR, '');
   alone.world.run(SECOND_MS);
   // The newcomer's key is older than the clear.
@@ -111,7 +110,7 @@ it('a clear from before a node had peers does not spread, also after a restart',
 });
 
 it.each(['hints', 'repair'])('it learns the clear of each database from %s', (source) => {
-  const cluster = new ScriptedCluster('a', 'b', 'c');
+  const cluster = new ScriptedCluster('abc');
   const [key, databases] = ['k', [0, 1, 2, 3]];
   for (const database of databases)
     cluster.call('a', { opcode: OP_SET, database, key, value: 'v' });
@@ -131,12 +130,11 @@ it.each(['hints', 'repair'])('it learns the clear of each database from %s', (so
 });
 
 it('the clear of a database does not keep a write to another from being repaired', () => {
-  const cluster = new ScriptedCluster('a', 'b', 'c');
-  cluster.world.run(10 * SECOND_MS);
+  const cluster = new ScriptedCluster('abc');
   // A write from a peer is not replicated further, so only `a` has it.
   const version = BigInt(Math.floor(cluster.world.host('a').clock.nowMs())) << 22n;
-  const missed = { id: 1, opcode: OP_MERGE, flags: FLAG_VERSION, key: 'k', value: 'v', version };
-  cluster.node('a').callAs(PEER, missed, () => {});
+  const missed = { opcode: OP_MERGE, flags: FLAG_VERSION, key: 'k', value: 'v', version };
+  cluster.node('a').send(missed, () => {}, PEER);
   cluster.world.run(SECOND_MS);
   cluster.call('a', { opcode: OP_SET, level: LEVEL_ALL, database: 1, key: 'k', value: 'newer' });
   cluster.call('a', { opcode: OP_CLEAR, encoding: clearTarget(1) });

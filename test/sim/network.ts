@@ -61,7 +61,6 @@ export class Network {
     clogged: 0,
     cut: 0,
   };
-  sentBytes = 0;
   /** Called before and after each datagram is delivered. */
   tap: Tap | undefined;
   readonly #scheduler: Scheduler;
@@ -114,7 +113,6 @@ export class Network {
     const { stats, conditions } = this;
     const random = this.#random;
     stats.sent++;
-    this.sentBytes += bytes.length;
     const isTooLarge =
       bytes.length > SMALL_PACKET_BYTES && this.hasFault('largeDatagrams', from, to);
     if (this.isCut(from, to) || this.hasFault('datagrams', from, to) || isTooLarge) {

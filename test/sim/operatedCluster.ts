@@ -9,7 +9,7 @@ import { resign } from '../../src/cluster/metadata/resignation.js';
 import { volatileStore } from '../../src/cluster/metadata/stateFile.js';
 import { dropIdentityWithoutRaftFile } from '../../src/cluster/strong/openRaftStorage.js';
 import type { Topology } from '../../src/topology/topology.js';
-import { SILENT_LOG } from './dataNode.js';
+import { SILENT_LOG } from '../support/silentLog.js';
 import type { Host } from './host.js';
 import {
   createMetadataNode,

@@ -24,7 +24,7 @@ import {
 import type { Host } from './host.js';
 import { addressOf } from './memberNode.js';
 import { type Flags, OperatedCluster, type OperatedNode } from './operatedCluster.js';
-import type { Report } from './report.js';
+import { type Report, reportOn } from './report.js';
 import { strongFrame } from './strongCluster.js';
 import { outputOf, requestOf } from './strongScenario.js';
 import { World } from './world.js';
@@ -124,7 +124,7 @@ class OperatorScenario {
   #grow(count: number): void {
     const { random } = this.#world;
     const [only] = this.#hosts.length === 1 ? this.#hosts : [];
-    const added = Array.from({ length: count }, () => this.#world.addHost());
+    const added = this.#world.addHosts(count);
     // Some machines were tried on their own first, and have a one-node cluster on their disk.
     const tried = added.filter(() => this.#cluster.isDurable && random.below(4) === 0);
     for (const host of tried) this.#cluster.start(host, {});
@@ -394,7 +394,7 @@ class OperatorScenario {
     const { random, network } = this.#world;
     network.conditions.loss = random.below(2) * 0.03;
     const size = random.below(2) === 0 ? 1 : EXPECT;
-    this.#setHosts(Array.from({ length: size }, () => this.#world.addHost()));
+    this.#setHosts(this.#world.addHosts(size));
     for (const host of this.#hosts) this.#within(3_000, () => this.#start(host));
     this.#work();
     this.#runUntil(() => this.#locks.size > 0, random.below(8) === 0 ? 3_000 : SETTLE_MS);
@@ -408,7 +408,7 @@ class OperatorScenario {
     for (const host of this.#hosts) this.#start(host);
   }
 
-  run(seed: number): Report {
+  run(): Report {
     const world = this.#world;
     this.#operate();
     const problem = this.#settle();
@@ -419,20 +419,18 @@ class OperatorScenario {
     const verdict = checkLinearizable(this.#history);
     if (!verdict.ok) this.#violations.add(`not linearizable: ${verdict.reason}`);
     const setUp = `${this.#way}, ${this.#cluster.isDurable ? 'with' : 'without'} disks`;
-    return {
-      seed,
-      nodes: world.hosts.size,
-      acked: this.#history.filter(({ outcome }) => outcome === 'ok').length,
-      isScripted: true,
-      faultsFired: this.#fired,
-      simulatedMs: world.nowMs,
-      events: world.scheduler.count,
-      hash: world.trace.hash,
-      violations: [...this.#violations].map((text) => `${setUp}: ${text}`),
-    };
+    return reportOn(
+      world,
+      {
+        acked: this.#history.filter(({ outcome }) => outcome === 'ok').length,
+        isScripted: true,
+        faultsFired: this.#fired,
+      },
+      [...this.#violations].map((text) => `${setUp}: ${text}`),
+    );
   }
 }
 
 export function runOperator(seed: number): Report {
-  return new OperatorScenario(seed).run(seed);
+  return new OperatorScenario(seed).run();
 }

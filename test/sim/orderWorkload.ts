@@ -3,7 +3,9 @@
  * relay them. Each write carries a unique number, and the nodes report the writes that reach their
  * cores. Values alone would prove nothing: at `one`, a failover may lose acknowledged writes.
  *
- * - No write is executed twice, an acknowledged one is executed, and a refused one is not.
+ * - No write is executed twice. That includes a blind write that got no response, because another
+ *   client may have replaced it since.
+ * - An acknowledged write is executed, and a refused one is not.
  * - The acknowledged writes of a key are executed in the order in which they were sent.
  * - No read returns the value of a later write.
  * - A running node responds to each request once.

@@ -17,11 +17,12 @@ import type { QueueCluster } from '../support/queue/queueFaults.js';
 import { formatTime } from '../support/queue/queueHistory.js';
 import { type Command, labelOf, type Queue } from '../support/queue/transactions.js';
 import { parseFrame, plainValue, type RespValue } from '../support/respClient.js';
+import { SILENT_LOG } from '../support/silentLog.js';
 import { simulatedConfig } from './config.js';
-import { type KeyState, peekKey, SILENT_LOG } from './dataNode.js';
 import { FullNode, type FullNodeDeps } from './fullNode.js';
 import { DATA_DIR, LoggedVolume } from './loggedVolume.js';
 import { addressOf } from './memberNode.js';
+import { type KeyState, peekKey } from './peek.js';
 import { type AcceptedConnection, TcpNetwork } from './tcpLinks.js';
 import type { World } from './world.js';
 
@@ -76,7 +77,7 @@ export class SimulatedQueueCluster implements QueueCluster {
   /** Called when a node has learned of a topology. */
   onTopology: (id: string) => void = ignore;
   readonly #world: World;
-  readonly #network: TcpNetwork;
+  readonly tcp: TcpNetwork;
   readonly #site: Site | undefined;
   readonly #flags: Flags;
   readonly #threads: number;
@@ -89,7 +90,7 @@ export class SimulatedQueueCluster implements QueueCluster {
 
   constructor(world: World, flags: Flags, threads: number, site?: Site) {
     this.#world = world;
-    this.#network = site?.network ?? new TcpNetwork(world);
+    this.tcp = site?.network ?? new TcpNetwork(world);
     this.#site = site;
     this.#threads = threads;
     const join = this.members.map((id) => addressOf(world.host(id))).join(',');
@@ -155,7 +156,7 @@ export class SimulatedQueueCluster implements QueueCluster {
       volume,
       limits: this.limits,
       files: this.#filesOf(volume),
-      network: this.#network,
+      network: this.tcp,
       log: this.#loggerOf(id),
       replicationDelayMs: (address) => this.extraDelayMs + (delaysMs.get(address) ?? 0),
     });
@@ -239,11 +240,7 @@ export class SimulatedQueueCluster implements QueueCluster {
   cutOff(ids: readonly string[], from = this.members): void {
     const world = this.#world;
     const others = from.filter((id) => !ids.includes(id));
-    for (const inside of ids.map((id) => addressOf(world.host(id))))
-      for (const outside of others.map((id) => addressOf(world.host(id)))) {
-        world.network.cut(inside, outside);
-        world.network.cut(outside, inside);
-      }
+    for (const id of ids) for (const other of others) world.cut(world.host(id), world.host(other));
   }
 
   heal(): void {

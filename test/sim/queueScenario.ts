@@ -12,7 +12,7 @@ import { QUEUE_SETTINGS } from '../support/queue/transactions.js';
 import { drawConditions, FaultPair, flagsFor } from './faultPairs.js';
 import { randomProfiles } from './hostProfile.js';
 import { SimulatedQueueCluster } from './queueCluster.js';
-import type { Report } from './report.js';
+import { type Report, reportOn } from './report.js';
 import { World } from './world.js';
 
 const NETWORK = { delayMs: 1, jitterMs: 2 };
@@ -39,7 +39,7 @@ export async function runQueue(seed: number): Promise<Report> {
     ...(seed % 9 !== 1 && { 'unsharded-databases': '2,3' }),
     ...(conditions && flagsFor(conditions)),
   };
-  for (let n = 0; n < size; n++) world.addHost();
+  world.addHosts(size);
   Object.assign(world.network.conditions, NETWORK);
   const flags = { ...QUEUE_SETTINGS, ...SIZES, ...settings };
   const cluster = new SimulatedQueueCluster(world, flags, threads);
@@ -68,16 +68,9 @@ export async function runQueue(seed: number): Promise<Report> {
     if (!(error instanceof QueueViolation)) throw error;
     violations.push(...error.message.split('\n'), ['events:', ...cluster.events].join('\n    '));
   }
-  for (const host of world.hosts.values()) host.crash(false);
-  return {
-    seed,
-    nodes: world.hosts.size,
-    acked: faults.workload.count('acknowledged'),
-    isScripted: true,
-    faultsFired,
-    simulatedMs: world.nowMs,
-    events: world.scheduler.count,
-    hash: world.trace.hash,
+  return reportOn(
+    world,
+    { acked: faults.workload.count('acknowledged'), isScripted: true, faultsFired },
     violations,
-  };
+  );
 }

@@ -1,5 +1,7 @@
 /** Writes at `quorum` or with a token, while the owners' clocks differ and a link is cut. */
+
 import { describe, expect, test } from 'vitest';
+import { purgeRequest } from '../../src/cluster/replication/replicaRequests.js';
 import { SessionToken } from '../../src/protocol/sessionToken.js';
 import { STATUS } from '../../src/protocol/status.js';
 import {
@@ -14,16 +16,13 @@ import {
   OP_INCR,
   OP_SET,
 } from '../../src/protocol/wire.js';
-import type { Topology } from '../../src/topology/topology.js';
-import { DataNode } from './dataNode.js';
 import { ScriptedCluster, SECOND_MS } from './scriptedCluster.js';
 
 const SKEW_MS = 200;
 const level = LEVEL_QUORUM;
 
 /** A running cluster in which the clock of `a` is ahead and `a` cannot reach `b`. */
-function skewedAndCut(cluster = new ScriptedCluster('a', 'b', 'c')): ScriptedCluster {
-  cluster.limitSkew(500);
+function skewedAndCut(cluster = new ScriptedCluster('abc')): ScriptedCluster {
   cluster.world.host('a').skewMs = SKEW_MS;
   cluster.world.run(5 * SECOND_MS);
   cluster.cut('a', ['b']);
@@ -72,7 +71,7 @@ describe('a write supersedes an earlier one from a faster clock', () => {
   });
 
   test('SET with a token, through a node that is no owner', () => {
-    const cluster = skewedAndCut(new ScriptedCluster('a', 'b', 'c', 'd'));
+    const cluster = skewedAndCut(new ScriptedCluster('abcd'));
     const key = cluster.keyWithOwners('b', 'a', 'c');
     const token = new SessionToken();
     for (const id of ['a', 'd'])
@@ -97,7 +96,13 @@ describe('a new master that missed writes at quorum', () => {
     expect(cluster.call('a', full).status).toBe(STATUS.OK);
     cluster.world.host('a').crash(false);
     cluster.setFailed(['a']);
-    expect(cluster.node('b').peek(full.key).status).toBe(STATUS.NOT_FOUND);
+    // The hand-over has repaired the key, so it is removed again.
+    const successor = cluster.node('b');
+    const purge = purgeRequest(Buffer.from(full.key), successor.peek(full.key).version);
+    successor.stopRepairs();
+    successor.thread.pipeline.callLocal(purge, () => {});
+    cluster.world.run(1);
+    expect(successor.peek(full.key).status).toBe(STATUS.NOT_FOUND);
     return { cluster, full };
   }
 
@@ -122,8 +127,7 @@ describe('a new master that missed writes at quorum', () => {
 });
 
 test('a quorum write that cannot read a majority changes nothing', () => {
-  const cluster = new ScriptedCluster('a', 'b', 'c');
-  cluster.world.run(5 * SECOND_MS);
+  const cluster = new ScriptedCluster('abc');
   cluster.cut('a', ['b', 'c']);
   const { status } = cluster.call('a', { opcode: OP_SET, key: 'k', value: 'v', level });
   expect(status).toBe(STATUS.UNAVAILABLE);
@@ -136,13 +140,8 @@ describe.each([
 ])('when a node joins, a request at %s', (_, replicas, requestLevel) => {
   /** `d` has just been admitted, and no link to it is up. The key migrates to it. */
   function justAdmitted() {
-    const cluster = new ScriptedCluster('a', 'b', 'c');
-    if (replicas !== 3) {
-      cluster.changeTopology({ kind: 'setReplicas', replicas });
-      cluster.commit();
-    }
-    cluster.world.run(5 * SECOND_MS);
-    const earlier = cluster.node('a').view.topology as Topology;
+    const cluster = new ScriptedCluster('abc', { flags: { replicas } });
+    const earlier = cluster.topology;
     cluster.admit('d');
     const migrates = (key: string): boolean =>
       cluster
@@ -167,13 +166,11 @@ describe.each([
 
   test('reads once the new owner knows the topology', () => {
     const { cluster, key, earlier } = justAdmitted();
-    const host = cluster.world.host('d');
-    const node = new DataNode(host, earlier, undefined, true, undefined, true);
-    host.start(() => node);
+    cluster.start('d', {}, earlier);
     const [owner = ''] = cluster.ownersOf(key);
     const read = cluster.send(owner, OP_GET, key, requestLevel);
     cluster.world.run(100);
-    node.view.setTopology(cluster.node('a').view.topology as Topology);
+    cluster.tell('d');
     cluster.world.run(SECOND_MS);
     expect(read.status).toBe(STATUS.NOT_FOUND);
   });

@@ -2,7 +2,7 @@
 import { FileStorage, readRaftFile } from '../../src/cluster/strong/storage.js';
 import type { AppendFile, WriteCallback } from '../../src/persistence/disk/appendFile.js';
 import { NO_KEYS } from '../../src/persistence/disk/encryption.js';
-import { SILENT_LOG } from './dataNode.js';
+import { SILENT_LOG } from '../support/silentLog.js';
 import type { Host } from './host.js';
 
 const SYNC_MS = { min: 0.1, max: 8 };

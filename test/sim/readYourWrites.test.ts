@@ -10,7 +10,7 @@ const CONVERGE_MS = 8 * SECOND_MS;
 
 /** Sets up three nodes and a client with a token. `send` returns the status after a short wait. */
 function setup() {
-  const cluster = new ScriptedCluster('a', 'b', 'c');
+  const cluster = new ScriptedCluster('abc');
   const token = new SessionToken();
   const send = (id: string, opcode: number, key: string): number | undefined => {
     let status: number | undefined;
@@ -27,7 +27,6 @@ function setup() {
     cluster.start('a');
     cluster.world.network.heal();
   };
-  cluster.world.run(CONVERGE_MS);
   return { cluster, token, send, writeUnreplicated };
 }
 
@@ -44,7 +43,7 @@ it.each([false, true])('reads see a write that a never sent to b (b restarts too
 it('reads see a write that a never sent to a joining node', () => {
   const { cluster, send, writeUnreplicated } = setup();
   cluster.admit('d');
-  cluster.start('d');
+  cluster.start('d').cluster.rebalancer.stop();
   cluster.world.run(CONVERGE_MS);
   const migratesToD = (key: string): boolean => {
     const [, owners = []] = cluster.nodes.get('a')?.view.groupsOf(Buffer.from(key)) ?? [];
@@ -88,19 +87,15 @@ describe.each(['multi-master', 'primary-replica'] as const)(
 
     /** The key belongs to a, b and c. The session's reads go to each of the other nodes. */
     function start() {
-      const cluster = new ScriptedCluster('a', ...OTHERS);
-      cluster.useStrategy(strategy);
-      cluster.world.run(CONVERGE_MS);
+      const cluster = new ScriptedCluster(['a', ...OTHERS], { flags: { strategy } });
       const token = new SessionToken();
       const key = cluster.keyWithOwners('a', 'b', 'c');
       const write = (value: string, through = 'a'): void =>
         expect(cluster.call(through, { opcode: OP_SET, key, value }, token).status).toBe(STATUS.OK);
       const declareDead = (): void => {
         cluster.cut('a', OTHERS);
-        for (const id of OTHERS) cluster.node(id).view.setDown(['a']);
-        if (strategy === 'multi-master') return;
-        cluster.changeTopology({ kind: 'setDemoted', id: 'a', demoted: true });
-        for (const { view } of cluster.nodes.values()) view.confirm(view.topology?.version ?? 0);
+        if (strategy === 'multi-master') cluster.setDown(['a']);
+        else cluster.setFailed(['a']);
       };
       const reads = (): (string | number)[] =>
         OTHERS.map((id) => {
@@ -122,7 +117,7 @@ describe.each(['multi-master', 'primary-replica'] as const)(
       // With primaries, the write is rolled back when a returns.
       if (strategy !== 'multi-master') return;
       cluster.world.network.heal();
-      for (const id of OTHERS) cluster.node(id).view.setDown([]);
+      cluster.setDown([]);
       cluster.world.run(CONVERGE_MS);
       expect(reads()).toEqual(['new', 'new', 'new']);
     });
@@ -143,7 +138,7 @@ describe.each(['multi-master', 'primary-replica'] as const)(
       let isPrepared = false;
       void cluster
         .node('a')
-        .prepareStop()
+        .thread.pipeline.prepareStop()
         .then(() => {
           isPrepared = true;
         });

@@ -32,7 +32,7 @@ import type { Host } from './host.js';
 import { randomProfiles } from './hostProfile.js';
 import { addressOf, createMemberNode } from './memberNode.js';
 import { hardStateStoreOf } from './metadataNode.js';
-import { ACKED_MIN, type Report } from './report.js';
+import { ACKED_MIN, type Report, reportOn } from './report.js';
 import {
   decodeJson,
   encodeJson,
@@ -100,7 +100,7 @@ class RebalanceScenario {
     this.#seed = seed;
     this.#world = new World(seed, randomProfiles(seed));
     const count = 5 + this.#world.random.below(3);
-    const hosts = Array.from({ length: count }, () => this.#world.addHost());
+    const hosts = this.#world.addHosts(count);
     this.#seedHosts = hosts.slice(0, 3);
     this.#lateHosts = hosts.slice(3);
     for (const host of hosts) this.#data.set(host, new Map());
@@ -403,16 +403,14 @@ class RebalanceScenario {
     if (hasQuorum) this.#checkEnd(hosts.length - 1);
     // A cluster that loses its majority early commits nothing, because no operator recovers it.
     const committed = this.#committed.size;
-    return {
-      seed: this.#seed,
-      nodes: hosts.length,
-      acked: this.#acks,
-      faultsFired: { ...injector.fired, ...((hasQuorum || committed > 0) && { committed }) },
-      simulatedMs: world.nowMs,
-      events: world.scheduler.count,
-      hash: world.trace.hash,
-      violations: [...this.#violations],
-    };
+    return reportOn(
+      world,
+      {
+        acked: this.#acks,
+        faultsFired: { ...injector.fired, ...((hasQuorum || committed > 0) && { committed }) },
+      },
+      this.#violations,
+    );
   }
 }
 

@@ -4,18 +4,17 @@
  * paused, cut off from another, or loses its connections; in some seeds a node joins. The seed
  * selects the strategy.
  */
+
 import { type Random, seededRandom } from '../../src/base/random.js';
-import type { Config } from '../../src/config/config.js';
 import { STATUS } from '../../src/protocol/status.js';
 import type { Strategy } from '../../src/topology/topology.js';
-import { simulatedConfig } from './config.js';
-import { FullNode, Volume } from './fullNode.js';
+import { Cluster } from './cluster.js';
+import type { FullNode } from './fullNode.js';
 import type { Host } from './host.js';
 import { randomProfiles } from './hostProfile.js';
 import { addressOf } from './memberNode.js';
 import { OrderWorkload } from './orderWorkload.js';
-import type { Report } from './report.js';
-import { TcpNetwork } from './tcpLinks.js';
+import { type Report, reportOn } from './report.js';
 import { World } from './world.js';
 
 const STRATEGIES: readonly Strategy[] = [
@@ -27,51 +26,28 @@ const STRATEGIES: readonly Strategy[] = [
 /** Several frames of a client are in flight at once, and those on different links overtake. */
 const NETWORK = { delayMs: 2, jitterMs: 10 };
 const STEP_MS = 10;
-const SETTLE_MAX_MS = 60_000;
 /** Longer than any deadline. */
 const QUIET_MS = 6_000;
 const RELAYED_MIN = 100;
 
 class RelayScenario {
-  readonly #seed: number;
   readonly #world: World;
   readonly #random: Random;
-  readonly #network: TcpNetwork;
+  readonly #cluster: Cluster;
   readonly #workload: OrderWorkload;
-  readonly #config: Config;
-  readonly #nodes = new Map<Host, FullNode>();
-  readonly #volumes = new Map<Host, Volume>();
 
   constructor(seed: number) {
-    this.#seed = seed;
     this.#world = new World(seed, randomProfiles(seed));
     this.#random = seededRandom(seed ^ 0x2545f491);
-    this.#network = new TcpNetwork(this.#world);
     this.#workload = new OrderWorkload(seededRandom(seed ^ 0x61c88647));
-    const length = 3 + this.#random.below(2);
-    const join = Array.from({ length }, () => addressOf(this.#world.addHost())).join(',');
+    this.#world.addHosts(3 + this.#random.below(2));
     const strategy = STRATEGIES[seed % STRATEGIES.length];
     const replicas = 2 + this.#random.below(2);
-    this.#config = simulatedConfig({ cluster: 'sim', join, strategy, replicas });
+    this.#cluster = new Cluster(this.#world, { strategy, replicas });
   }
 
   #start(host: Host): void {
-    host.start(() => {
-      const volume = this.#volumes.get(host) ?? new Volume(host);
-      this.#volumes.set(host, volume);
-      const { onExecute } = this.#workload;
-      const [config, network] = [this.#config, this.#network];
-      const node = new FullNode({ host, volume, config, network, onExecute });
-      this.#nodes.set(host, node);
-      return node;
-    });
-  }
-
-  #settle(): void {
-    const untilMs = this.#world.nowMs + SETTLE_MAX_MS;
-    const isHealthy = (node: FullNode): boolean => node.isReady && node.healthIssues().length === 0;
-    do this.#world.run(1_000);
-    while (![...this.#nodes.values()].every(isHealthy) && this.#world.nowMs < untilMs);
+    this.#cluster.launch(host, { onExecute: this.#workload.onExecute });
   }
 
   /** Ends right after a frame has been sent, so that the next fault hits requests in flight. */
@@ -79,7 +55,7 @@ class RelayScenario {
     const [world, random] = [this.#world, this.#random];
     for (const endMs = world.nowMs + forMs; world.nowMs < endMs; ) {
       world.run(2 * STEP_MS * random.fraction());
-      const nodes = [...this.#nodes.values()];
+      const nodes = this.#cluster.all;
       this.#workload.sendRandom(nodes[random.below(nodes.length)] as FullNode);
     }
     world.run(2 * NETWORK.delayMs * random.fraction());
@@ -99,11 +75,10 @@ class RelayScenario {
     world.network.heal();
     for (const host of [a, b, victim]) {
       this.#work(300);
-      this.#network.abortTo(host);
+      this.#cluster.tcp.abortTo(host);
     }
     this.#work(500);
-    victim.crash(false);
-    this.#nodes.delete(victim);
+    this.#cluster.crash(victim);
     // Before or after the others have declared it dead.
     this.#work(random.below(8_000));
     this.#start(victim);
@@ -114,7 +89,7 @@ class RelayScenario {
   run(): Report {
     const [world, workload] = [this.#world, this.#workload];
     for (const host of world.hosts.values()) this.#start(host);
-    this.#settle();
+    world.runUntil(this.#cluster.isHealthy, 1_000);
     Object.assign(world.network.conditions, NETWORK);
     this.#work(2_000);
     this.#injectFaults();
@@ -122,17 +97,14 @@ class RelayScenario {
     const violations = workload.check();
     if (workload.relayed < RELAYED_MIN)
       violations.push(`only ${workload.relayed} requests were relayed`);
-    for (const host of world.hosts.values()) host.crash(false);
-    return {
-      seed: this.#seed,
-      nodes: world.hosts.size,
-      acked: workload.count(STATUS.OK),
-      faultsFired: { unansweredWrite: workload.count(STATUS.OUTCOME_UNKNOWN) },
-      simulatedMs: world.nowMs,
-      events: world.scheduler.count,
-      hash: world.trace.hash,
+    return reportOn(
+      world,
+      {
+        acked: workload.count(STATUS.OK),
+        faultsFired: { unansweredWrite: workload.count(STATUS.OUTCOME_UNKNOWN) },
+      },
       violations,
-    };
+    );
   }
 }
 

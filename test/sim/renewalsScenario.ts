@@ -12,7 +12,7 @@ import { STATUS } from '../../src/protocol/status.js';
 import { pick, QueueViolation, QueueWorkload } from '../support/queue/queueWorkload.js';
 import type { Command, Queue } from '../support/queue/transactions.js';
 import type { RespValue } from '../support/respClient.js';
-import type { KeyState } from './dataNode.js';
+import type { KeyState } from './peek.js';
 import { SimulatedQueueCluster } from './queueCluster.js';
 import { type Report, scriptedReport } from './report.js';
 import { World } from './world.js';
@@ -131,14 +131,14 @@ class RenewalsScenario {
   }
 
   async #checkCost(): Promise<void> {
-    const { network } = this.world;
+    const { tcp } = this.#cluster;
     for (const key of this.#keys) await this.#write(key);
     await this.#cluster.sleep(SETTLE_MS);
-    const { sentBytes } = network;
+    const { sentBytes } = tcp;
     for (const key of this.#keys)
       await this.#send(key, ['PEXPIREAT', key.name, `${this.#nowMs + HOUR_MS}`]);
     await this.#cluster.sleep(200);
-    if (network.sentBytes - sentBytes > (this.#keys.length * VALUE_BYTES) / 2)
+    if (tcp.sentBytes - sentBytes > (this.#keys.length * VALUE_BYTES) / 2)
       throw new QueueViolation('a renewal has sent its value');
     for (const key of this.#keys) await this.#renew(key);
   }

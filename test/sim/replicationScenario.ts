@@ -27,19 +27,18 @@ import {
   OP_GET,
   OP_SET,
 } from '../../src/protocol/wire.js';
-import type { Topology } from '../../src/topology/topology.js';
-import { ClusterView } from '../../src/topology/view.js';
-import { DataNode } from './dataNode.js';
 import { EditWorkload } from './editWorkload.js';
 import { type Fault, FaultInjector } from './faults.js';
+import { type FullNode, Volume } from './fullNode.js';
 import type { Host } from './host.js';
-import type { Report } from './report.js';
+import { type Report, reportOn } from './report.js';
+import { ScriptedCluster } from './scriptedCluster.js';
 import { SHARED_KEYS, TokenClient } from './tokenClient.js';
-import { topologyOf } from './topology.js';
 import { wipeAfterWrite } from './wipeAfterWrite.js';
 import { World } from './world.js';
 
-const WARMUP_MS = 3_000;
+/** A wiped node recovers within this time once it reaches its peers. */
+const RECOVERY_MS = 6_000;
 const FAULT_PHASE_MS = 40_000;
 const HEALING_MS = 40_000;
 const STEP_MS = 25;
@@ -54,18 +53,17 @@ const MAX_SKEW_MS = 500;
 const DOWN_MAX_MS = 12_000;
 /** Number of writes sent to a node right after its clock jumps. */
 const BURST = 8;
+/** If all packets were lost, a host's connections would be reset once in this many steps. */
+const RESET_EVERY_STEPS = 4;
 const KINDS: readonly Fault[] = [
   ...(['loss', 'duplication', 'clogging', 'oneWay'] as const),
   ...(['partition', 'pause', 'skew'] as const),
 ];
-/** Above 1, because a node in the bootstrap topology is assumed to have lost nothing. */
-const TOPOLOGY_VERSION = 2;
 const CRASHES: readonly Fault[] = ['crash', 'wipe'];
 
 class ReplicationScenario {
-  readonly #seed: number;
   readonly #world: World;
-  readonly #nodes = new Map<string, DataNode>();
+  readonly #cluster: ScriptedCluster;
   /** Hosts that are down and will restart empty. */
   readonly #wiped = new Set<string>();
   readonly #hosts: Host[];
@@ -75,14 +73,12 @@ class ReplicationScenario {
   readonly #everSkewed = new Set<string>();
   /** True once a skewed clock was nearly right, after which its versions are accepted. */
   #hadCorrection = false;
-  readonly #view = new ClusterView();
   readonly #violations: string[] = [];
   /** The highest acknowledged version of each key: at any level, and at `quorum`. */
   readonly #acked = new Map<string, bigint>();
   readonly #quorum = new Map<string, bigint>();
   readonly #tokenClients = [1, 2].map(() => new TokenClient());
   readonly #edits: EditWorkload;
-  readonly #topology: Topology;
   /**
    * Even seeds have repair and crashes. In odd seeds, replication, hints and resends must be
    * enough, because repair would hide their bugs.
@@ -102,39 +98,35 @@ class ReplicationScenario {
   #hadDoubleWipe = false;
 
   constructor(seed: number) {
-    this.#seed = seed;
     this.#maxSkewMs = seed % 5 === 0 ? MAX_SKEW_MS : undefined;
     this.#hasRepair = seed % 2 === 0;
     this.#allowsDoubleWipe = seed % 8 === 0;
     this.#world = new World(seed);
     this.#edits = new EditWorkload(this.#world, seed, (...edit) => this.#checkMajority(...edit));
     const count = 3 + this.#world.random.below(this.#hasRepair ? 5 : 3);
-    this.#hosts = Array.from({ length: count }, () => this.#world.addHost());
-    this.#topology = topologyOf(this.#hosts, TOPOLOGY_VERSION);
-    this.#view.identify('observer');
-    this.#view.setTopology(this.#topology);
-    for (const host of this.#hosts) this.#start(host);
+    this.#hosts = this.#world.addHosts(count);
+    const flags = { 'max-skew': this.#maxSkewMs === undefined ? '1h' : `${MAX_SKEW_MS}ms` };
+    this.#cluster = new ScriptedCluster(this.#world.hosts.keys(), { world: this.#world, flags });
   }
 
-  #ownersOf(key: string): DataNode[] {
-    const [group = []] = this.#view.groupsOf(Buffer.from(key));
-    return group.flatMap(({ id }) => this.#nodes.get(id) ?? []);
+  #ownersOf(key: string): FullNode[] {
+    return this.#cluster.holdersOf(key);
   }
 
   #start(host: Host): void {
-    host.start(() => {
-      const store = this.#nodes.get(host.id)?.store;
-      const wasWiped = this.#wiped.delete(host.id);
-      const settings = [this.#topology, this.#maxSkewMs, this.#hasRepair] as const;
-      const node = new DataNode(host, ...settings, store, wasWiped);
-      this.#nodes.set(host.id, node);
-      return node;
-    });
+    if (!this.#wiped.delete(host.id)) {
+      this.#cluster.start(host.id);
+      return;
+    }
+    // A scripted node always has a topology, so only this marker tells it that it has lost writes.
+    const volume = new Volume(host);
+    volume.save(true);
+    this.#cluster.start(host.id, { volume });
   }
 
   /** Whether any wiped node is still down or recovering. */
   get #isAnyRecovering(): boolean {
-    const recovering = [...this.#nodes.values()].some(({ isRecovering }) => isRecovering);
+    const recovering = this.#cluster.all.some(({ isRecovering }) => isRecovering);
     return recovering || this.#wiped.size > 0;
   }
 
@@ -149,7 +141,7 @@ class ReplicationScenario {
       world,
       restart: (host) => this.#start(host),
       owners: this.#ownersOf(key).map(({ view }) => world.host(view.self)),
-      nodeOf: ({ id }) => this.#nodes.get(id),
+      nodeOf: ({ id }) => this.#cluster.nodes.get(id),
       set: (node) => this.#set(node, key, LEVEL_QUORUM),
       get: (node) => this.#get(node, key),
       wipe: (host) => {
@@ -157,7 +149,7 @@ class ReplicationScenario {
         host.crash(true);
       },
     });
-    world.run(WARMUP_MS);
+    world.run(RECOVERY_MS);
     if (this.#isAnyRecovering) this.#violations.push('a wiped node did not recover after healing');
     this.#wipes = 0;
   }
@@ -168,7 +160,7 @@ class ReplicationScenario {
     this.#wipes++;
     this.#hadDoubleWipe ||= this.#isAnyRecovering;
     this.#wiped.add(host.id);
-    this.#nodes.delete(host.id);
+    this.#cluster.nodes.delete(host.id);
   }
 
   #recordVersion(known: Map<string, bigint>, key: string, version: bigint): void {
@@ -178,7 +170,7 @@ class ReplicationScenario {
   #step(): void {
     const { random } = this.#world;
     for (const { id, running } of this.#hosts) {
-      const node = this.#nodes.get(id);
+      const node = this.#cluster.nodes.get(id);
       if (node === undefined || !running) continue;
       const key = `${random.below(KEYS)}`;
       const level = random.below(2) === 0 ? LEVEL_ONE : LEVEL_QUORUM;
@@ -191,13 +183,13 @@ class ReplicationScenario {
     }
     for (const client of this.#tokenClients) this.#stepTokenClient(client);
     const running = this.#hosts.filter((host) => host.running);
-    this.#edits.step(running.flatMap(({ id }) => this.#nodes.get(id) ?? []));
+    this.#edits.step(running.flatMap(({ id }) => this.#cluster.nodes.get(id) ?? []));
   }
 
   #stepTokenClient(client: TokenClient): void {
     const { random } = this.#world;
     const host = this.#hosts[random.below(this.#hosts.length)];
-    const node = host?.running === true ? this.#nodes.get(host.id) : undefined;
+    const node = host?.running === true ? this.#cluster.nodes.get(host.id) : undefined;
     if (node === undefined) return;
     client.sendRandomRequest(node, random, {
       onResponse: () => this.#count++,
@@ -211,12 +203,12 @@ class ReplicationScenario {
 
   /** Writes to a node whose clock has jumped, before it can detect the skew. */
   #burst({ id, running }: Host): void {
-    const node = running && this.#maxSkewMs !== undefined ? this.#nodes.get(id) : undefined;
+    const node = running && this.#maxSkewMs !== undefined ? this.#cluster.nodes.get(id) : undefined;
     if (node === undefined) return;
     for (let n = 0; n < BURST; n++) this.#set(node, `s${n}`, LEVEL_ONE);
   }
 
-  #set(node: DataNode, key: string, level: number): void {
+  #set(node: FullNode, key: string, level: number): void {
     const name = `${this.#sets++}`;
     const value = `${name} ${'v'.repeat(this.#world.random.below(300))}`;
     const request = { opcode: OP_SET, flags: FLAG_WITH_META, key, value, level };
@@ -233,7 +225,7 @@ class ReplicationScenario {
   }
 
   /** Sets a key with or without a TTL: an overwrite may expire before every owner has seen it. */
-  #setExpiring(node: DataNode, key: string, level: number): void {
+  #setExpiring(node: FullNode, key: string, level: number): void {
     const { random } = this.#world;
     const hasTtl = random.below(3) > 0;
     const flags = FLAG_WITH_META | (hasTtl ? FLAG_TTL : 0);
@@ -266,7 +258,7 @@ class ReplicationScenario {
     this.#violations.push(`a quorum write was acknowledged with only ${copies} copies`);
   }
 
-  #delete(node: DataNode, key: string, level: number): void {
+  #delete(node: FullNode, key: string, level: number): void {
     const request = { opcode: OP_DELETE, key, level, deadlineMs: DEADLINE_MS };
     // With a skew limit, an owner may forward the delete to one with an older version.
     const isLocal = this.#maxSkewMs === undefined && node.view.holds(Buffer.from(key));
@@ -281,7 +273,7 @@ class ReplicationScenario {
   }
 
   /** Reads a key that is never deleted. */
-  #get(node: DataNode, key: string): void {
+  #get(node: FullNode, key: string): void {
     const minVersion = this.#quorum.get(key) ?? 0n;
     const request = { opcode: OP_GET, flags: FLAG_WITH_META, key, level: LEVEL_QUORUM };
     node.send({ ...request, deadlineMs: DEADLINE_MS }, (response) => {
@@ -304,7 +296,7 @@ class ReplicationScenario {
     if (this.#hadCorrection) return;
     for (const { id, clock } of this.#hosts) {
       const limitMs = clock.nowMs() + this.#maxSkewMs;
-      const node = this.#everSkewed.has(id) ? undefined : this.#nodes.get(id);
+      const node = this.#everSkewed.has(id) ? undefined : this.#cluster.nodes.get(id);
       const key = `s${this.#world.random.below(SHARED_KEYS)}`;
       if (node === undefined || versionTimeMs(node.peek(key).version) <= limitMs) continue;
       this.#violations.push('a node accepted a write with a future timestamp');
@@ -315,26 +307,34 @@ class ReplicationScenario {
     const { scheduler, nowMs } = this.#world;
     this.#checkFutureTimestamps();
     this.#step();
-    for (const { hintBytes } of this.#nodes.values()) if (hintBytes > 0) this.#hinted = true;
+    this.#loseConnections();
+    for (const { hintBytes } of this.#cluster.all) if (hintBytes > 0) this.#hinted = true;
     if (nowMs + STEP_MS < untilMs) scheduler.at(nowMs + STEP_MS, () => this.#work(untilMs));
+  }
+
+  /** TCP hides the loss of packets, so a lossy network also resets connections now and then. */
+  #loseConnections(): void {
+    const { network, random } = this.#world;
+    if (random.fraction() < network.conditions.loss / RESET_EVERY_STEPS)
+      this.#cluster.tcp.abortTo(this.#hosts[random.below(this.#hosts.length)] as Host);
   }
 
   /** Creates the collections, which the faults of some seeds would prevent. */
   #editWithoutFaults(): void {
     for (let n = 0; n < CALM_EDITS; n++) {
-      this.#edits.step([...this.#nodes.values()]);
+      this.#edits.step(this.#cluster.all);
       this.#world.run(STEP_MS);
     }
   }
 
   run(): Report {
     const world = this.#world;
-    world.run(WARMUP_MS);
     if (this.#hasRepair) this.#wipeAfterWrite();
+    else for (const node of this.#cluster.all) node.stopRepairs();
     this.#editWithoutFaults();
     const injector = new FaultInjector({
       world,
-      random: seededRandom(this.#seed ^ 0x2545f491),
+      random: seededRandom(this.#world.seed ^ 0x2545f491),
       hosts: this.#hosts,
       maxDown: 1,
       kinds: this.#hasRepair ? [...KINDS, ...CRASHES] : KINDS,
@@ -351,17 +351,7 @@ class ReplicationScenario {
     for (const host of this.#hosts) host.skewMs = 0;
     world.run(HEALING_MS);
     this.#checkConvergence();
-    for (const node of this.#nodes.values()) node.stop();
-    return {
-      seed: this.#seed,
-      nodes: this.#hosts.length,
-      acked: this.#count,
-      faultsFired: injector.fired,
-      simulatedMs: world.nowMs,
-      events: world.scheduler.count,
-      hash: world.trace.hash,
-      violations: [...new Set(this.#violations)],
-    };
+    return reportOn(world, { acked: this.#count, faultsFired: injector.fired }, this.#violations);
   }
 
   #checkConvergence(): void {
@@ -372,7 +362,7 @@ class ReplicationScenario {
     const copiesOf = (key: string) => this.#ownersOf(key).map((owner) => owner.peek(key));
     this.#violations.push(...this.#edits.checkConvergence(copiesOf));
     if (!this.#hadDoubleWipe) this.#violations.push(...this.#edits.checkAcknowledged(copiesOf));
-    const lag = [...this.#nodes.values()].reduce((sum, node) => sum + node.lag, 0);
+    const lag = this.#cluster.all.reduce((sum, node) => sum + node.lag, 0);
     if (this.#isAnyRecovering) this.#violations.push('a node is still recovering at the end');
     if (lag > 0) this.#violations.push('replication lag is not zero at the end');
   }

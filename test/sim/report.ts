@@ -17,6 +17,19 @@ export interface Report {
   readonly violations: readonly string[];
 }
 
+/** Ends the processes of a run, and reports on it. */
+export function reportOn(
+  world: World,
+  result: Pick<Report, 'acked' | 'faultsFired' | 'isScripted'>,
+  violations: Iterable<string>,
+): Report {
+  const { seed, hosts, nowMs: simulatedMs, scheduler, trace } = world;
+  const found = [...new Set(violations)];
+  for (const host of hosts.values()) host.crash(false);
+  const run = { seed, nodes: hosts.size, simulatedMs, events: scheduler.count, hash: trace.hash };
+  return { ...run, ...result, violations: found };
+}
+
 /** Ends the processes of a run that has asserted its own progress, and reports on it. */
 export function scriptedReport(
   world: World,

@@ -14,8 +14,7 @@ import { ScriptedCluster, SECOND_MS } from './scriptedCluster.js';
 
 /** Four nodes, and a key whose first owner is `a` and that `d` does not own. */
 function setUp() {
-  const cluster = new ScriptedCluster('a', 'b', 'c', 'd');
-  cluster.world.run(5 * SECOND_MS);
+  const cluster = new ScriptedCluster('abcd');
   return { cluster, key: cluster.keyWithOwners('a', 'b', 'c') };
 }
 

@@ -1,29 +1,17 @@
 /** A Redis connection to a simulated node. */
 import type { Socket } from 'node:net';
 import { Duplex } from 'node:stream';
-import { setImmediate } from 'node:timers/promises';
 import { seededRandom } from '../../src/base/random.js';
-import { MIB } from '../../src/base/sizes.js';
 import { RequestRecorder } from '../../src/pipeline/requestStats/recorder.js';
 import { RequestTable } from '../../src/pipeline/requestStats/requestTable.js';
-import type { Limits } from '../../src/pipeline/sessions/limits.js';
-import { SharedState } from '../../src/pipeline/sharedState.js';
 import { attemptDepsOf } from '../../src/redis/calls/attempt.js';
 import { PORT_COMMANDS } from '../../src/redis/port/portCommands.js';
 import { ReadBatch } from '../../src/redis/port/readBatch.js';
 import { CommandSeries } from '../../src/redis/port/recordedCommand.js';
 import { RespConnection } from '../../src/redis/port/respConnection.js';
 import { CLIENT } from '../../src/security/principal.js';
-import type { ProtocolHost } from '../../src/server/ports/protocolServer.js';
 import { encodeCommand } from '../support/respClient.js';
 import { type ScriptedCluster, SECOND_MS } from './scriptedCluster.js';
-
-const LIMITS = {
-  maxFrameBytes: MIB,
-  maxPipelinedBytes: MIB,
-  maxBackpressureBytes: MIB,
-  maxValueBytes: 1024,
-} as Limits;
 
 export class RespSocket {
   /** Called at the moment at which a reply is sent. */
@@ -46,16 +34,7 @@ export class RespSocket {
         done();
       },
     });
-    const thread = {
-      ...cluster.node(id).thread,
-      lane: cluster.node(id).thread.pipeline.engineOptions.lane,
-      limits: LIMITS,
-      guard: (work: () => void) => work(),
-      counters: SharedState.create(1).counters(0),
-      fail: (thrown: unknown) => {
-        throw thrown;
-      },
-    } as unknown as ProtocolHost;
+    const { thread } = cluster.node(id);
     const attemptDeps = attemptDepsOf(thread.pipeline.engineOptions);
     const login = () => CLIENT;
     const connection = { socket: this.#socket as Socket, label: '', login, currentLogin: login };
@@ -100,8 +79,7 @@ export class RespSocket {
   async read(): Promise<string> {
     for (let ms = 0; this.#reply === ''; ms++) {
       if (ms > 10 * SECOND_MS) throw new Error('the command got no reply');
-      this.#cluster.world.run(1);
-      await setImmediate();
+      await this.#cluster.world.runAsync(1);
     }
     return this.#reply.replaceAll('\r\n', ' ').trim();
   }

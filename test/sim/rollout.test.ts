@@ -344,11 +344,7 @@ it('refuses to remove a member that turns out to be alive', async () => {
   const fleet = new Fleet('abc');
   const { network } = fleet.world;
   const { view } = fleet.node('a');
-  const [a = '', ...others] = [...'abc'].map((id) => addressOf(fleet.world.host(id)));
-  for (const other of others) {
-    network.cut(a, other);
-    network.cut(other, a);
-  }
+  fleet.cut('a', 'bc');
   fleet.until('a takes c for dead', () => !view.isAlive('c') && !view.isAlive('b'));
   const removal = fleet.during(5_000, () => {
     const result = fleet.adminOn('a').removeNode('c', true);
@@ -463,10 +459,7 @@ it.each<Strategy>(['multi-master', 'primary-replica'])(
   (strategy) => {
     const fleet = new Fleet('abc', { hasDataDir: true, strategy });
     const { world } = fleet;
-    for (const id of 'bc') {
-      world.network.cut(addressOf(world.host('a')), addressOf(world.host(id)));
-      world.network.cut(addressOf(world.host(id)), addressOf(world.host('a')));
-    }
+    fleet.cut('a', 'bc');
     fleet.recover('a', 'bc');
     fleet.node('b').cluster.metadata.propose({ kind: 'remove', id: 'a' });
     fleet.until('each side is on its own', () => fleet.membersOn('c') === 'bc');

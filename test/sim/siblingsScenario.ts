@@ -9,19 +9,17 @@
  *   write has seen, and none that one of their siblings replaces.
  * - A write with the context of a read then leaves only its own value.
  */
+
 import { type Random, seededRandom } from '../../src/base/random.js';
-import type { Config } from '../../src/config/config.js';
 import { STATUS } from '../../src/protocol/status.js';
 import { LEVEL_ONE, LEVEL_QUORUM } from '../../src/protocol/wire.js';
-import { simulatedConfig } from './config.js';
-import { FullNode, Volume } from './fullNode.js';
+import { Cluster } from './cluster.js';
+import type { FullNode } from './fullNode.js';
 import type { Host } from './host.js';
 import { randomProfiles } from './hostProfile.js';
-import { addressOf } from './memberNode.js';
 import { healthyConditions } from './network.js';
-import { ACKED_MIN, type Report } from './report.js';
+import { ACKED_MIN, type Report, reportOn } from './report.js';
 import { SiblingsWorkload, type SiblingWrite, valuesOn } from './siblingsWorkload.js';
-import { TcpNetwork } from './tcpLinks.js';
 import { World } from './world.js';
 
 const REPLICAS = 3;
@@ -30,7 +28,6 @@ const STEP_MS = 20;
 const ACTIVE_KEYS = 8;
 const NEW_KEY_MS = 300;
 const SKEW_MAX_MS = 200;
-const SETTLE_MAX_MS = 60_000;
 /** Time for requests to complete or time out, and for hints and repair to finish. */
 const QUIET_MS = 5_000;
 /** If a node restarts before it is declared dead, its unsent writes wait for periodic repair. */
@@ -38,48 +35,29 @@ const PERIODIC_REPAIR_MS = 660_000;
 const LOSSY = { loss: 0.03, duplication: 0.05, delayMs: 0.5, jitterMs: 4, clogging: 0, clogMs: 0 };
 
 class SiblingsScenario {
-  readonly #seed: number;
   readonly #world: World;
   /** Separate from the world's, so that a seed keeps its faults when the traffic changes. */
   readonly #random: Random;
-  readonly #network: TcpNetwork;
+  readonly #cluster: Cluster;
   readonly #workload: SiblingsWorkload;
-  readonly #config: Config;
-  readonly #nodes = new Map<Host, FullNode>();
-  readonly #volumes = new Map<Host, Volume>();
   /** An owner that acknowledged a write may be killed before the client learns of it. */
   #killedMs = Number.NEGATIVE_INFINITY;
   #isWorking = true;
 
   constructor(seed: number) {
-    this.#seed = seed;
     this.#world = new World(seed, randomProfiles(seed));
     this.#random = seededRandom(seed ^ 0x2545f491);
-    this.#network = new TcpNetwork(this.#world);
     this.#workload = new SiblingsWorkload(this.#world, (write) => this.#checkStored(write));
-    const length = seed % 2 === 0 ? 4 : 3;
-    const join = Array.from({ length }, () => addressOf(this.#world.addHost())).join(',');
-    this.#config = simulatedConfig({ cluster: 'sim', join, replicas: REPLICAS });
-  }
-
-  #start(host: Host): void {
-    host.start(() => {
-      const volume = this.#volumes.get(host) ?? new Volume(host);
-      this.#volumes.set(host, volume);
-      const node = new FullNode({ host, volume, config: this.#config, network: this.#network });
-      this.#nodes.set(host, node);
-      return node;
-    });
+    this.#world.addHosts(seed % 2 === 0 ? 4 : 3);
+    this.#cluster = new Cluster(this.#world, { replicas: REPLICAS });
   }
 
   #kill(host: Host, wipe: boolean): void {
-    host.crash(wipe);
-    this.#nodes.delete(host);
+    this.#cluster.crash(host, wipe);
     this.#killedMs = this.#world.nowMs;
     if (!wipe) return;
-    this.#volumes.delete(host);
     // A write at `one` is lost if only this node has it.
-    const survivors = [...this.#nodes.values()];
+    const survivors = this.#cluster.all;
     for (const write of this.#workload.writes.values()) {
       if (write.level !== LEVEL_ONE || write.outcome !== 'ok') continue;
       if (!survivors.some((node) => this.#has(node, write))) write.outcome = 'unknown';
@@ -91,7 +69,7 @@ class SiblingsScenario {
   }
 
   readonly #pickNode = (): FullNode => {
-    const nodes = [...this.#nodes.values()];
+    const nodes = this.#cluster.all;
     return nodes[this.#world.random.below(nodes.length)] as FullNode;
   };
 
@@ -106,23 +84,20 @@ class SiblingsScenario {
   #runRound(wipe: boolean): void {
     const [world, random] = [this.#world, this.#random];
     const { network, scheduler, nowMs } = world;
-    const hosts = [...this.#nodes.keys()];
+    const hosts = this.#cluster.hosts;
     for (const host of hosts) host.skewMs = random.below(2 * SKEW_MAX_MS) - SKEW_MAX_MS;
     const [isolated] = hosts.splice(random.below(hosts.length), 1) as [Host];
     const other = hosts[random.below(hosts.length)] as Host;
     network.conditions = LOSSY;
-    for (const host of hosts) {
-      network.cut(addressOf(isolated), addressOf(host));
-      network.cut(addressOf(host), addressOf(isolated));
-    }
-    const { store } = this.#volumes.get(other) as Volume;
+    for (const host of hosts) world.cut(isolated, host);
+    const { store } = this.#cluster.node(other.id);
     scheduler.at(nowMs + 300, () => store.rejectWrites(STATUS.DISK_FULL));
     scheduler.at(nowMs + 800, () => store.rejectWrites(STATUS.OK));
     const victim = random.below(3) === 0 ? other : isolated;
     const killMs = 1_500 + random.below(2_000);
     const [restartMs, healMs] = [killMs + random.below(1_000), killMs + random.below(2_000)];
     scheduler.at(nowMs + killMs, () => this.#kill(victim, wipe));
-    scheduler.at(nowMs + restartMs, () => this.#start(victim));
+    scheduler.at(nowMs + restartMs, () => this.#cluster.launch(victim));
     scheduler.at(nowMs + healMs, () => network.heal());
     world.run(Math.max(restartMs, healMs) + 2_000);
     network.conditions = healthyConditions();
@@ -131,35 +106,26 @@ class SiblingsScenario {
 
   /** Runs until every node reports a healthy cluster. */
   #settle(): void {
-    const untilMs = this.#world.nowMs + SETTLE_MAX_MS;
-    const isHealthy = (node: FullNode): boolean =>
-      node.isReady &&
-      node.healthIssues().length === 0 &&
-      node.view.topology?.target.members.length === this.#nodes.size;
-    do this.#world.run(500);
-    while (![...this.#nodes.values()].every(isHealthy) && this.#world.nowMs < untilMs);
-    if (this.#world.nowMs >= untilMs) this.#workload.violations.add('not healthy after healing');
+    this.#world.run(500);
+    if (!this.#world.runUntil(this.#cluster.isHealthy, 500))
+      this.#workload.violations.add('not healthy after healing');
   }
 
   #checkStored(write: SiblingWrite): void {
     if (this.#world.nowMs - this.#killedMs < 1_000) return;
-    const copies = [...this.#nodes.values()].filter((node) => this.#has(node, write)).length;
+    const copies = this.#cluster.all.filter((node) => this.#has(node, write)).length;
     if (2 * copies <= REPLICAS)
       this.#workload.violations.add(`${write.value} was acknowledged with ${copies} copies`);
   }
 
-  #ownersOf(key: string): FullNode[] {
-    return [...this.#nodes.values()].filter(({ view }) => view.holds(Buffer.from(key)));
-  }
-
   #isConverged(key: string): boolean {
-    const states = this.#ownersOf(key).map((owner) => owner.peek(key).value);
+    const states = this.#cluster.holdersOf(key).map((owner) => owner.peek(key).value);
     return states.length === REPLICAS && new Set(states).size === 1;
   }
 
   /** The values that all owners of the key have, or undefined if they differ. */
   #convergedValues(key: string): string[] | undefined {
-    if (this.#isConverged(key)) return valuesOn(this.#ownersOf(key)[0] as FullNode, key);
+    if (this.#isConverged(key)) return valuesOn(this.#cluster.holdersOf(key)[0] as FullNode, key);
     this.#workload.violations.add(`the owners of ${key} did not converge`);
     return undefined;
   }
@@ -195,7 +161,7 @@ class SiblingsScenario {
 
   run(): Report {
     const [world, workload] = [this.#world, this.#workload];
-    for (const host of world.hosts.values()) this.#start(host);
+    for (const host of world.hosts.values()) this.#cluster.launch(host);
     this.#settle();
     this.#work();
     const wipesFirst = this.#random.below(2) === 0;
@@ -211,16 +177,14 @@ class SiblingsScenario {
     this.#resolveAll();
     for (const host of world.hosts.values()) host.crash(false);
     const { lost, duplicated, cut } = world.network.stats;
-    return {
-      seed: this.#seed,
-      nodes: world.hosts.size,
-      acked: workload.acked,
-      faultsFired: { loss: lost, duplication: duplicated, cut, conflict: workload.conflicts },
-      simulatedMs: world.nowMs,
-      events: world.scheduler.count,
-      hash: world.trace.hash,
-      violations: [...workload.violations],
-    };
+    return reportOn(
+      world,
+      {
+        acked: workload.acked,
+        faultsFired: { loss: lost, duplication: duplicated, cut, conflict: workload.conflicts },
+      },
+      workload.violations,
+    );
   }
 }
 

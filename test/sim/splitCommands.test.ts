@@ -1,5 +1,3 @@
-/** Commands on the keys of several nodes, through the Redis port of one. */
-import { setImmediate } from 'node:timers/promises';
 import { afterEach, expect, it, vi } from 'vitest';
 import { seededRandom } from '../../src/base/random.js';
 import { slotOfName } from '../../src/base/slot.js';
@@ -10,8 +8,6 @@ import { firstResponse } from '../../src/protocol/responseReader.js';
 import { STATUS } from '../../src/protocol/status.js';
 import { FLAG_SLOTS, OP_CALL } from '../../src/protocol/wire.js';
 import { ForwardedCommands } from '../../src/redis/port/forwardedCommands.js';
-import { applyChange } from '../../src/topology/change.js';
-import type { Topology } from '../../src/topology/topology.js';
 import { replayLine, seed } from '../support/seed.js';
 import { RespSocket } from './respSocket.js';
 import { ScriptedCluster, SECOND_MS } from './scriptedCluster.js';
@@ -22,31 +18,8 @@ const KEYS = Array.from({ length: 100 }, (_, n) => `k${n}`);
 afterEach(freeWorlds);
 afterEach(() => vi.restoreAllMocks());
 
-function settledCluster(...ids: string[]): ScriptedCluster {
-  const cluster = new ScriptedCluster(...ids);
-  // Real links keep the order of their frames.
-  cluster.world.network.conditions.jitterMs = 0;
-  cluster.world.run(8 * SECOND_MS);
-  return cluster;
-}
-
-async function run({ world }: ScriptedCluster, ms: number): Promise<void> {
-  for (let n = 0; n < ms; n++) {
-    world.run(1);
-    await setImmediate();
-  }
-}
-
-function withDemoted(cluster: ScriptedCluster, id: string, demoted: boolean): Topology {
-  return applyChange(cluster.node(id).view.topology as Topology, {
-    kind: 'setDemoted',
-    id,
-    demoted,
-  });
-}
-
 it('sends one request to each peer, and joins the replies in the order of the keys', async () => {
-  const cluster = settledCluster('a', 'b', 'c');
+  const cluster = new ScriptedCluster('abc');
   const socket = new RespSocket(cluster, 'a');
   expect(await socket.send(['mset', ...KEYS.flatMap((key) => [key, key])])).toBe('+OK');
   const values = KEYS.map((key) => `$${key.length} ${key}`).join(' ');
@@ -58,7 +31,7 @@ it('sends one request to each peer, and joins the replies in the order of the ke
 
 // Redis 7.4 takes time in proportion to the keys. A request for each slot took five times as much.
 it('sends a very large read in few parts, and slot by slot if a peer fails', async () => {
-  const cluster = settledCluster('a', 'b', 'c');
+  const cluster = new ScriptedCluster('abc');
   const socket = new RespSocket(cluster, 'a');
   const absent = Array.from({ length: 4000 }, (_, n) => `absent:${n}`);
   const mget = ['mget', ...KEYS, ...absent, ...KEYS];
@@ -70,21 +43,21 @@ it('sends a very large read in few parts, and slot by slot if a peer fails', asy
   expect(cluster.node('a').relayed).toBe(2 + 4 + 4);
   cluster.cut('a', ['b']);
   socket.write(mget);
-  await run(cluster, 10_000);
+  await cluster.world.runAsync(10_000);
   expect(await socket.read()).toBe(expected);
 });
 
 it('keeps a very large read between the writes around it', async () => {
-  const cluster = settledCluster('a', 'b', 'c');
+  const cluster = new ScriptedCluster('abc');
   const socket = new RespSocket(cluster, 'a');
   const exists = ['exists', ...new Array<string[]>(100).fill(KEYS).flat()];
   socket.write(...KEYS.map((key) => ['set', key, '1']), exists, ['del', ...KEYS], exists);
-  await run(cluster, 200);
+  await cluster.world.runAsync(200);
   expect(socket.transcript).toBe(`${'+OK\r\n'.repeat(100)}:10000\r\n:100\r\n:0\r\n`);
 });
 
 it("sends a read's commands as one batch for each peer, and replies in their order", async () => {
-  const cluster = settledCluster('a', 'b', 'c');
+  const cluster = new ScriptedCluster('abc');
   const socket = new RespSocket(cluster, 'a');
   const large = 'x'.repeat(1020);
   const values = KEYS.map((key, n) => (n % 7 === 0 ? large : key));
@@ -92,16 +65,16 @@ it("sends a read's commands as one batch for each peer, and replies in their ord
   const sendBatch = vi.spyOn(SessionRelay.prototype, 'sendBatch');
   const route = vi.spyOn(SessionRelay.prototype, 'route');
   socket.write(...KEYS.map((key, n) => ['set', key, values[n] as string]));
-  await run(cluster, 50);
+  await cluster.world.runAsync(50);
   socket.write(...KEYS.map((key) => ['get', key]));
-  await run(cluster, 50);
+  await cluster.world.runAsync(50);
   expect(await socket.read()).toBe(values.map((value) => `$${value.length} ${value}`).join(' '));
   expect(sendBatch.mock.results.map(({ value }) => value)).toEqual([true, true, true, true]);
   expect(route).not.toHaveBeenCalled();
 });
 
 it('frees the large replies to the parts of a command while later ones still wait', async () => {
-  const cluster = settledCluster('a', 'b', 'c');
+  const cluster = new ScriptedCluster('abc');
   const socket = new RespSocket(cluster, 'a');
   const [own, near, far] = ['abc', 'bca', 'cab'].map((ids) => cluster.keyWithOwners(...ids));
   const large = 'x'.repeat(3000);
@@ -109,13 +82,13 @@ it('frees the large replies to the parts of a command while later ones still wai
   const mget = ['mget', `${own}`, ...new Array<string>(100).fill(`${near}`)];
   cluster.cut('a', ['c']);
   socket.write(mget, ['get', `${far}`]);
-  await run(cluster, 50);
+  await cluster.world.runAsync(50);
   expect(socket.transcript).toContain(`*101\r\n$1\r\nv\r\n${`$3000\r\n${large}\r\n`.repeat(100)}`);
   expect(socket.connection.replies.forwardedBytes).toBeLessThan(20_000);
 });
 
 it('stores nothing of an MSET that one node would refuse', async () => {
-  const cluster = settledCluster('a', 'b', 'c');
+  const cluster = new ScriptedCluster('abc');
   const socket = new RespSocket(cluster, 'a');
   const pairs = KEYS.flatMap((key) => [key, '1']);
   expect(await socket.send(['mset', ...pairs, '', '1'])).toMatch(/^-ERR a key must have/);
@@ -124,7 +97,7 @@ it('stores nothing of an MSET that one node would refuse', async () => {
 });
 
 it('does not repeat the writes of a part whose response is lost', async () => {
-  const cluster = settledCluster('a', 'b', 'c');
+  const cluster = new ScriptedCluster('abc');
   const socket = new RespSocket(cluster, 'a');
   await socket.send(['exists', ...KEYS]);
   socket.write(['del', ...KEYS]);
@@ -134,7 +107,7 @@ it('does not repeat the writes of a part whose response is lost', async () => {
 
 // go-redis 9.22 repeats a command after TRYAGAIN. A failed disk is reported after the write.
 it('does not reply TRYAGAIN if one part was refused and another may have run', async () => {
-  const cluster = settledCluster('a', 'b', 'c');
+  const cluster = new ScriptedCluster('abc');
   const socket = new RespSocket(cluster, 'a');
   const keys = ['bca', 'cab'].map((ids) => cluster.keyWithOwners(...ids));
   await socket.send(['exists', ...keys]);
@@ -151,7 +124,7 @@ it('does not reply TRYAGAIN if one part was refused and another may have run', a
 });
 
 it("rejects a client's part, which could otherwise write on any node", () => {
-  const cluster = settledCluster('a', 'b', 'c');
+  const cluster = new ScriptedCluster('abc');
   const [own, other] = [cluster.keyWithOwners('b', 'a', 'c'), cluster.keyWithOwners('c', 'a', 'b')];
   const commands = [['mset', own, '1', other, '1'].map((word) => Buffer.from(word))];
   const slots = Uint16Array.of(slotOfName(Buffer.from(own)), 1);
@@ -168,25 +141,24 @@ it.each([
   { next: 'a command in the next read', isSameRead: false, isTransaction: false },
   { next: 'a transaction', isSameRead: true, isTransaction: true },
 ])('repeats a part whose node has lost one of its slots, ahead of $next', async (form) => {
-  const cluster = settledCluster('a', 'b', 'c');
+  const cluster = new ScriptedCluster('abc');
   const kept = cluster.keyWithOwners('c', 'a', 'b');
   const moved = cluster.keyWithOwners('b', 'c', 'a');
   const socket = new RespSocket(cluster, 'a');
   cluster.changeTopology({ kind: 'setDemoted', id: 'b', demoted: true });
-  await run(cluster, 3 * SECOND_MS);
+  await cluster.world.runAsync(3 * SECOND_MS);
   await socket.send(['mset', kept, '0', moved, '0']);
   // The origin is the last to learn that `b` is a master again.
-  const topology = withDemoted(cluster, 'b', false);
-  for (const id of 'bc') cluster.node(id).view.setTopology(topology);
+  cluster.changeTopology({ kind: 'setDemoted', id: 'b', demoted: false }, 'bc');
   const mset = ['mset', kept, '1', moved, '1'];
   const next = form.isTransaction ? [['multi'], ['incr', kept], ['exec']] : [['incr', kept]];
   if (!form.isSameRead) socket.write(mset);
   cluster.world.run(0.1);
   socket.write(...(form.isSameRead ? [mset] : []), ...next, ['incr', moved]);
-  await run(cluster, 50);
+  await cluster.world.runAsync(50);
   expect(cluster.node('c').peek(moved).value).not.toBe('1');
-  cluster.node('a').view.setTopology(topology);
-  await run(cluster, 2 * SECOND_MS);
+  cluster.tell('a');
+  await cluster.world.runAsync(2 * SECOND_MS);
   expect(await socket.read()).toBe(`+OK ${form.isTransaction ? '+OK +QUEUED *1 ' : ''}:2 :2`);
 });
 
@@ -203,16 +175,16 @@ it('gives the replies of a single node to a stream of commands while masters cha
     () => ['incr', key()],
     () => ['get', key()],
   ];
-  const cluster = settledCluster('a', 'b', 'c', 'd');
-  const single = settledCluster('a');
+  const cluster = new ScriptedCluster('abcd');
+  const single = new ScriptedCluster('a');
   const [socket, reference] = [new RespSocket(cluster, 'a'), new RespSocket(single, 'a')];
   const stream = async (ms: number): Promise<void> => {
     for (let n = 0; n < ms; n += 4) {
       const commands = some(() => ['']).map(() => forms[random.below(forms.length)]?.() ?? []);
       socket.write(...commands);
       reference.write(...commands);
-      await run(single, 1);
-      await run(cluster, 4);
+      await single.world.runAsync(1);
+      await cluster.world.runAsync(4);
     }
   };
   for (const id of 'bac') {
@@ -220,13 +192,12 @@ it('gives the replies of a single node to a stream of commands while masters cha
     cluster.changeTopology({ kind: 'setDemoted', id, demoted: true });
     cluster.world.run(3 * SECOND_MS);
     await stream(40);
-    const topology = withDemoted(cluster, id, false);
     const lateId = random.below(2) === 0 ? 'a' : ('bcd'[random.below(3)] as string);
-    for (const [other, { view }] of cluster.nodes) if (other !== lateId) view.setTopology(topology);
+    cluster.changeTopology({ kind: 'setDemoted', id, demoted: false }, 'abcd'.replace(lateId, ''));
     await stream(20);
-    cluster.changeTopology({ kind: 'setDemoted', id, demoted: false });
+    cluster.tell(lateId);
     await stream(40);
-    await run(cluster, 2 * SECOND_MS);
+    await cluster.world.runAsync(2 * SECOND_MS);
   }
   expect(socket.transcript, replayLine('test/sim/splitCommands.test.ts')).toBe(
     reference.transcript,

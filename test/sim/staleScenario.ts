@@ -10,23 +10,18 @@
  * - A read at `quorum` on any node sees every earlier write acknowledged at `quorum`.
  * - Large collections that are edited while they migrate keep their acknowledged edits.
  *
- * Topology changes are applied directly; the `consensus` scenario covers agreeing on them.
- * Replication, streaming and rebalancing are production code. Anti-entropy is off, because it would
- * eventually hide missing writes.
+ * The topologies are scripted. Anti-entropy is off, because it would hide missing writes.
  */
 
-import type { Rebalancer } from '../../src/cluster/rebalance/rebalancer.js';
 import { STATUS } from '../../src/protocol/status.js';
 import { FLAG_WITH_META, LEVEL_QUORUM, OP_GET, OP_SET } from '../../src/protocol/wire.js';
-import { applyChange } from '../../src/topology/change.js';
-import type { Topology } from '../../src/topology/topology.js';
 import { ClusterView } from '../../src/topology/view.js';
-import { DataNode } from './dataNode.js';
 import { EditWorkload } from './editWorkload.js';
+import type { FullNode } from './fullNode.js';
 import type { Host } from './host.js';
-import { GOSSIP_PORT } from './memberNode.js';
-import type { Report } from './report.js';
-import { topologyOf } from './topology.js';
+import { addressOf } from './memberNode.js';
+import { type Report, reportOn } from './report.js';
+import { ScriptedCluster } from './scriptedCluster.js';
 import { World } from './world.js';
 
 const STEP_MS = 10;
@@ -40,79 +35,50 @@ const SILENCE_MS = 4_500;
 /** The old owners learn of the change this much later than the new node, and write meanwhile. */
 const LAG_MS = 4_500;
 
-const endpointOf = ({ address }: Host): string => `${address}:${GOSSIP_PORT}`;
-
 class StaleScenario {
-  readonly #seed: number;
   readonly #world: World;
   readonly #hosts: readonly Host[];
   readonly #joiner: Host;
   readonly #stale: Host;
-  readonly #nodes = new Map<string, DataNode>();
-  readonly #rebalancers = new Map<string, Rebalancer>();
+  readonly #cluster: ScriptedCluster;
   readonly #view = new ClusterView();
   readonly #violations = new Set<string>();
   /** The highest acknowledged version of each key. */
   readonly #acked = new Map<string, bigint>();
   readonly #faults = { cut: 0, committed: 0, failedWrites: 0, failedReads: 0 };
   readonly #edits: EditWorkload;
-  #newest: Topology;
   #count = 0;
   #uniqueKeys = 0;
 
   constructor(seed: number) {
-    this.#seed = seed;
     this.#world = new World(seed);
     this.#edits = new EditWorkload(this.#world, seed, (...edit) => this.#onAcknowledged(...edit));
     const { random } = this.#world;
-    this.#hosts = Array.from({ length: 4 + random.below(3) }, () => this.#world.addHost());
+    this.#hosts = this.#world.addHosts(4 + random.below(3));
     this.#joiner = this.#hosts.at(-1) as Host;
     this.#stale = this.#hosts[random.below(this.#hosts.length - 1)] as Host;
-    this.#newest = topologyOf(
-      this.#hosts.filter((host) => host !== this.#joiner),
-      1,
-    );
+    const ids = this.#hosts.slice(0, -1).map(({ id }) => id);
+    this.#cluster = new ScriptedCluster(ids, { world: this.#world });
+    this.#cluster.accepted = ['commit'];
+    this.#cluster.start(this.#joiner.id);
+    for (const node of this.#cluster.all) node.stopRepairs();
     this.#view.identify('observer');
-    this.#view.setTopology(this.#newest);
-    for (const host of this.#hosts) this.#start(host);
+    this.#view.setTopology(this.#cluster.topology);
+    this.#cluster.onChange = ({ previous }) => {
+      if (previous === undefined) this.#onCommit();
+    };
   }
 
-  #start(host: Host): void {
-    host.start(() => {
-      const members = topologyOf(this.#hosts, 1).target.members;
-      const addressOf = (id: string): string =>
-        members.find((member) => member.id === id)?.host ?? '';
-      const node = new DataNode(host, this.#newest);
-      const rebalancer = node.createRebalancer(addressOf, {
-        isController: () => host === this.#joiner,
-        commit: (topologyVersion) => this.#commit(topologyVersion),
-      });
-      rebalancer.start();
-      this.#nodes.set(host.id, node);
-      this.#rebalancers.set(host.id, rebalancer);
-      return node;
-    });
+  /** Keeps later topologies from the stale node, and gives them `lagMs` earlier to the new node. */
+  #delayTopologies(lagMs: number): void {
+    this.#cluster.learningDelayMs = (id) => {
+      if (id === this.#stale.id) return Number.POSITIVE_INFINITY;
+      return 1 + this.#world.random.below(300) + (id === this.#joiner.id ? 0 : lagMs);
+    };
   }
 
-  /** Gives a topology to every node but the stale one; `lagMs` earlier to the new node. */
-  #publishTopology(topology: Topology, lagMs = 0): void {
-    const { scheduler, random, nowMs } = this.#world;
-    this.#newest = topology;
-    for (const { id } of this.#hosts) {
-      if (id === this.#stale.id) continue;
-      const delayMs = random.below(300) + (id === this.#joiner.id ? 0 : lagMs);
-      scheduler.at(nowMs + delayMs, () => {
-        const { view } = this.#nodes.get(id) as DataNode;
-        // A commit that comes too early overtakes the delayed change.
-        if (topology.version > (view.topology?.version ?? 0)) view.setTopology(topology);
-      });
-    }
-  }
-
-  #commit(topologyVersion: number): void {
-    if (topologyVersion !== this.#newest.version || this.#newest.previous === undefined) return;
-    this.#publishTopology(applyChange(this.#newest, { kind: 'commit', version: topologyVersion }));
-    this.#view.setTopology(this.#newest);
+  #onCommit(): void {
+    this.#view.setTopology(this.#cluster.topology);
     this.#faults.committed++;
     for (const [key, version] of this.#acked) this.#checkQuorum(key, version);
   }
@@ -120,13 +86,13 @@ class StaleScenario {
   #checkQuorum(key: string, version: bigint): void {
     const [owners = []] = this.#view.groupsOf(Buffer.from(key));
     const upToDate = owners.filter(({ id }) => {
-      return (this.#nodes.get(id)?.peek(key).version ?? 0n) >= version;
+      return (this.#cluster.nodes.get(id)?.peek(key).version ?? 0n) >= version;
     });
     if (2 * upToDate.length >= owners.length + (owners.length % 2)) return;
     this.#violations.add('a majority of the new owners lacks an acknowledged write');
   }
 
-  #write(nodes: Iterable<DataNode> = this.#nodes.values()): void {
+  #write(nodes: Iterable<FullNode> = this.#cluster.all): void {
     const { random } = this.#world;
     for (const node of nodes) {
       // A later write or read repair of the same key would hide the loss of a write.
@@ -150,14 +116,14 @@ class StaleScenario {
   #checkEdits(): void {
     const owners = (key: string) => this.#view.groupsOf(Buffer.from(key)).flat();
     const copiesOf = (key: string) =>
-      owners(key).flatMap(({ id }) => this.#nodes.get(id)?.peek(key) ?? []);
+      owners(key).flatMap(({ id }) => this.#cluster.nodes.get(id)?.peek(key) ?? []);
     for (const violation of this.#edits.checkAcknowledged(copiesOf))
       this.#violations.add(violation);
   }
 
   #read(): void {
     const { random } = this.#world;
-    for (const node of this.#nodes.values()) {
+    for (const node of this.#cluster.all) {
       const key = `k${random.below(KEYS)}`;
       const minVersion = this.#acked.get(key) ?? 0n;
       const request = { opcode: OP_GET, flags: FLAG_WITH_META, key, level: LEVEL_QUORUM };
@@ -174,7 +140,7 @@ class StaleScenario {
     const { scheduler, nowMs } = this.#world;
     this.#write();
     this.#read();
-    this.#edits.step([...this.#nodes.values()]);
+    this.#edits.step(this.#cluster.all);
     if (nowMs + STEP_MS < untilMs) scheduler.at(nowMs + STEP_MS, () => this.#work(untilMs));
   }
 
@@ -188,11 +154,9 @@ class StaleScenario {
   }
 
   #cut(hosts: readonly Host[]): void {
-    for (const host of hosts) {
-      this.#world.network.cut(endpointOf(this.#stale), endpointOf(host));
-      this.#world.network.cut(endpointOf(host), endpointOf(this.#stale));
-      this.#nodes.get(host.id)?.view.setDown([this.#stale.id]);
-    }
+    const ids = hosts.map(({ id }) => id);
+    this.#cluster.cut(this.#stale.id, ids);
+    this.#cluster.setDown([this.#stale.id], ids);
     this.#faults.cut++;
   }
 
@@ -202,10 +166,10 @@ class StaleScenario {
    */
   #delayReplication(delayMs: number, cut: readonly Host[]): void {
     const { network, scheduler } = this.#world;
-    const node = this.#nodes.get(this.#stale.id) as DataNode;
+    const node = this.#cluster.nodes.get(this.#stale.id) as FullNode;
     this.#write(Array.from({ length: KEYS }, () => node));
     this.#world.run(1.5 * delayMs);
-    for (const host of this.#hosts) network.cut(endpointOf(this.#stale), endpointOf(host));
+    for (const host of this.#hosts) network.cut(addressOf(this.#stale), addressOf(host));
     scheduler.at(this.#world.nowMs + SILENCE_MS, () => {
       network.heal();
       this.#cut(cut);
@@ -214,38 +178,25 @@ class StaleScenario {
 
   run(): Report {
     const world = this.#world;
-    // No jitter, because a real link preserves order.
+    // Without jitter, `#delayReplication` can tell when the first phase of its writes has ended.
     const delayMs = 0.2 + 5 * world.random.fraction();
     Object.assign(world.network.conditions, { delayMs, jitterMs: 0 });
-    this.#work(WORK_MS);
+    const workEndMs = world.nowMs + WORK_MS;
+    this.#work(workEndMs);
     world.run(2_000);
     const cut = this.#chooseCut();
     this.#cut(cut);
     // The cut links must time out first, or the stale node would send version checks over them.
     world.run(2_000);
-    const isSilenced = this.#seed % 2 === 0;
+    const isSilenced = this.#world.seed % 2 === 0;
     if (isSilenced) this.#delayReplication(delayMs, cut);
-    const [member] = topologyOf([this.#joiner], 1).target.members;
-    if (member !== undefined)
-      this.#publishTopology(
-        applyChange(this.#newest, { kind: 'admit', member }),
-        isSilenced ? 0 : LAG_MS,
-      );
+    this.#delayTopologies(isSilenced ? 0 : LAG_MS);
+    this.#cluster.admit(this.#joiner.id);
+    this.#delayTopologies(0);
     // The stale node's writes wait for the newer topology, and fail only at their deadline.
-    world.run(WORK_MS + WRITE_DEADLINE_MS - world.nowMs);
+    world.run(workEndMs + WRITE_DEADLINE_MS - world.nowMs);
     this.#checkEdits();
-    for (const rebalancer of this.#rebalancers.values()) rebalancer.stop();
-    for (const node of this.#nodes.values()) node.stop();
-    return {
-      seed: this.#seed,
-      nodes: this.#hosts.length,
-      acked: this.#count,
-      faultsFired: this.#faults,
-      simulatedMs: world.nowMs,
-      events: world.scheduler.count,
-      hash: world.trace.hash,
-      violations: [...this.#violations],
-    };
+    return reportOn(world, { acked: this.#count, faultsFired: this.#faults }, this.#violations);
   }
 }
 

@@ -2,6 +2,7 @@
  * The `strong-cases` scenario: scripted schedules for the known ways to get Raft and its use wrong,
  * most of which a random schedule would take long to find. Each has a bug in `planted.ts`.
  */
+
 import { seededRandom } from '../../src/base/random.js';
 import { DEFAULT_CODEC } from '../../src/protocol/codec.js';
 import type { Request } from '../../src/protocol/request.js';
@@ -14,14 +15,12 @@ import {
 } from '../../src/protocol/requestBuilders.js';
 import { STATUS, statusName } from '../../src/protocol/status.js';
 import { FLAG_AUTHOR } from '../../src/protocol/wire.js';
-import { simulatedConfig } from './config.js';
-import { FullNode, Volume } from './fullNode.js';
+import { Cluster } from './cluster.js';
 import { addressOf } from './memberNode.js';
 import { RaftDisk } from './raftDisk.js';
 import { among, type Packet, RaftModel } from './raftModel.js';
 import type { Report } from './report.js';
 import { StrongCluster, type StrongOptions, strongFrame } from './strongCluster.js';
-import { TcpNetwork } from './tcpLinks.js';
 import { World } from './world.js';
 
 class Violation extends Error {}
@@ -403,25 +402,13 @@ export const STRONG_CASES: Readonly<Record<string, (seed: number) => void>> = {
 
   'a decommission waits until the Raft groups have moved'(seed) {
     const world = new World(seed);
-    const network = new TcpNetwork(world);
     const hosts = [world.addHost('a'), world.addHost('b')];
-    const config = simulatedConfig({
-      cluster: 'sim',
-      join: addressOf(world.host('a')),
-      strongShards: 1,
-    });
+    const cluster = new Cluster(world, { join: addressOf(world.host('a')), strongShards: 1 });
     const [a, b] = hosts.map((host) => {
       const raftDisk = new RaftDisk(host);
       // `b` takes half a minute to catch up with the Raft group, and no time for the empty cache.
       raftDisk.extraDelayMs = host.id === 'b' ? 8_000 : 0;
-      const node = new FullNode({
-        host,
-        config,
-        network,
-        volume: new Volume(host),
-        raft: raftDisk,
-      });
-      host.start(() => node);
+      const node = cluster.launch(host, { raft: raftDisk });
       world.run(3_000);
       return { node, raftDisk };
     });

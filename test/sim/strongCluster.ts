@@ -19,7 +19,7 @@ import { createBootstrap, initialTopology } from '../../src/topology/bootstrap.j
 import { applyChange, type Change } from '../../src/topology/change.js';
 import { type Member, memberOf, type Topology } from '../../src/topology/topology.js';
 import { ClusterView } from '../../src/topology/view.js';
-import { SILENT_LOG } from './dataNode.js';
+import { SILENT_LOG } from '../support/silentLog.js';
 import type { Host, Process } from './host.js';
 import { RaftDisk } from './raftDisk.js';
 import type { World } from './world.js';

@@ -35,7 +35,7 @@ import {
   type Write,
 } from '../support/linearizability.js';
 import { FaultInjector } from './faults.js';
-import type { Report } from './report.js';
+import { type Report, reportOn } from './report.js';
 import { StrongCluster, strongFrame } from './strongCluster.js';
 import { World } from './world.js';
 
@@ -262,14 +262,9 @@ export function runStrong(seed: number): Report {
   const { world, history, violations } = scenario;
   const verdict = checkLinearizable(history);
   if (!verdict.ok) violations.add(`not linearizable: ${verdict.reason}`);
-  return {
-    seed,
-    nodes: IDS.length,
-    acked: history.filter(({ outcome }) => outcome === 'ok').length,
-    faultsFired,
-    simulatedMs: world.nowMs,
-    events: world.scheduler.count,
-    hash: world.trace.hash,
-    violations: [...violations],
-  };
+  return reportOn(
+    world,
+    { acked: history.filter(({ outcome }) => outcome === 'ok').length, faultsFired },
+    violations,
+  );
 }

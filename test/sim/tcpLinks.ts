@@ -1,8 +1,8 @@
 /**
- * Simulated peer links that behave like the WebSockets of a real node. Unlike those of `links.ts`,
- * a connection delivers its messages in order and without gaps. A cut delays them until it heals or
- * the connection times out, and the connections of a killed process are reset. A frozen host is as
- * silent as one that is cut off.
+ * Simulated peer links that behave like the WebSockets of a real node. A connection delivers its
+ * messages in order and without gaps. A cut delays them until it heals or the connection times out,
+ * and the connections of a killed process are reset. A frozen host is as silent as one that is cut
+ * off.
  */
 import type { Timer } from '../../src/base/timers.js';
 import type { Link, PeerLinkDeps } from '../../src/cluster/transport/peerLink.js';
@@ -89,6 +89,8 @@ interface Connection {
 /** The listeners and links of all hosts. */
 export class TcpNetwork {
   readonly world: World;
+  /** The size of all requests and responses so far. */
+  sentBytes = 0;
   readonly #listeners = new Map<string, PeerListener>();
   readonly #links = new Set<TcpLink>();
 
@@ -204,12 +206,14 @@ class TcpLink implements Link {
       if (connection !== this.#connection) return;
       const bytes = Uint8Array.from(frame);
       this.#network.world.trace.bytes(bytes);
+      this.#network.sentBytes += bytes.length;
       connection.requests.send(() => connection.accepted.receive(bytes), bytes.length);
     }, runId);
   }
 
   #receive(connection: Connection, bytes: Uint8Array): void {
     if (connection !== this.#connection) return;
+    this.#network.sentBytes += bytes.length;
     const reader = new ResponseReader();
     reader.reset(bytes);
     this.#deps.onResponses(reader);

@@ -3,7 +3,7 @@ import type { Random } from '../../src/base/random.js';
 import { SessionToken } from '../../src/protocol/sessionToken.js';
 import { STATUS } from '../../src/protocol/status.js';
 import { FLAG_WITH_META, LEVEL_ONE, OP_GET, OP_SET } from '../../src/protocol/wire.js';
-import type { DataNode } from './dataNode.js';
+import type { FullNode } from './fullNode.js';
 
 export interface TokenClientObserver {
   readonly onResponse: () => void;
@@ -24,7 +24,7 @@ export class TokenClient {
   readonly #ownVersions = new Map<string, bigint>();
 
   /** Writes or reads a key that is never deleted. */
-  sendRandomRequest(node: DataNode, random: Random, observer: TokenClientObserver): void {
+  sendRandomRequest(node: FullNode, random: Random, observer: TokenClientObserver): void {
     const isWrite = random.below(3) === 0;
     // The last write is the one that other nodes most likely lack.
     const readsLastKey = !isWrite && random.below(2) === 0;

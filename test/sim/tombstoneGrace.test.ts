@@ -13,13 +13,13 @@ it('a node that was alone for a day keeps keys that a new node lacks', () => {
   cluster.world.run(SECOND_MS);
   cluster.skipDay();
   cluster.admit('b');
-  cluster.start('b');
+  cluster.start('b').cluster.rebalancer.stop();
   cluster.world.run(10 * SECOND_MS);
   expect(cluster.nodesWith('key')).toEqual(['a']);
 });
 
 it('a key deleted in a one-node cluster is not resurrected by a rejoin', () => {
-  const cluster = new ScriptedCluster('a', 'b');
+  const cluster = new ScriptedCluster('ab');
   cluster.send('a', OP_SET, 'deleted');
   cluster.send('a', OP_SET, 'kept');
   cluster.world.run(SECOND_MS);
@@ -43,7 +43,7 @@ it('a key deleted in a one-node cluster is not resurrected by a rejoin', () => {
 });
 
 it('a key cleared in a one-node cluster is not resurrected by a rejoin', () => {
-  const cluster = new ScriptedCluster('a', 'b');
+  const cluster = new ScriptedCluster('ab');
   cluster.send('a', OP_SET, 'cleared');
   cluster.world.run(SECOND_MS);
   cluster.world.host('b').crash(false);
@@ -60,7 +60,7 @@ it('a key cleared in a one-node cluster is not resurrected by a rejoin', () => {
 });
 
 it('a node down for a day joins no quorum until it drops deleted keys', () => {
-  const cluster = new ScriptedCluster('a', 'b', 'c', 'd', 'e');
+  const cluster = new ScriptedCluster('abcde');
   const { world } = cluster;
   cluster.send('a', OP_SET, 'deleted');
   world.run(SECOND_MS);

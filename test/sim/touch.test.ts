@@ -43,14 +43,14 @@ async function run(cluster: ScriptedCluster, id: string, command: Command): Prom
   expect(outcome).toMatch(/^0 (?!-|:0)/);
 }
 
-/** Node a is the master of the key. */
+/** Node a is the master of the key, and goes on editing it when it is cut off. */
 function start() {
-  const cluster = new ScriptedCluster(...IDS);
-  cluster.world.run(CONVERGE_MS);
+  const cluster = new ScriptedCluster(IDS, { flags: { 'on-lost-majority': 'continue' } });
   const key = `{${cluster.keyWithOwners(...IDS)}}`;
   const split = (): void => {
     cluster.world.run(50);
     cluster.cut('a', ['b', 'c']);
+    cluster.setDown(['b', 'c']);
     cluster.setFailed(['a']);
   };
   const heal = (): void => {

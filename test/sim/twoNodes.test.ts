@@ -6,7 +6,6 @@ import { STATUS } from '../../src/protocol/status.js';
 import { OP_GET, OP_INCR, OP_SET } from '../../src/protocol/wire.js';
 import { byTier } from '../support/tier.js';
 import { Fleet } from './fleet.js';
-import { addressOf } from './memberNode.js';
 import { freeWorlds } from './world.js';
 
 /** Long enough for a failure to be detected, and for a restarted node to stop looking for peers. */
@@ -51,12 +50,6 @@ class Pair extends Fleet {
     return this.editors();
   }
 
-  cut(): void {
-    const [a = '', b = ''] = [...'ab'].map((id) => addressOf(this.world.host(id)));
-    this.world.network.cut(a, b);
-    this.world.network.cut(b, a);
-  }
-
   expectNoLoss(): void {
     const ids = 'ab';
     this.world.network.heal();
@@ -72,7 +65,7 @@ class Pair extends Fleet {
 
 it('in a partition neither edits, and both serve reads and blind writes', () => {
   const pair = new Pair();
-  pair.cut();
+  pair.cut('a', 'b');
   expect(pair.settledEditors()).toBe('');
   for (const id of 'ab')
     for (const key of [pair.keyOf('a', 'page'), pair.keyOf('b', 'page')]) {
@@ -93,7 +86,7 @@ describe.each(['a', 'b'])('node %s', (id) => {
     pair.kill(other);
     pair.start(other, 'ab');
     expect(pair.settledEditors()).toBe(other);
-    pair.cut();
+    pair.cut('a', 'b');
     pair.start(id, 'ab');
     expect(pair.settledEditors()).toBe(other);
     pair.expectNoLoss();
@@ -153,7 +146,7 @@ it.each(SEEDS)('stops, crashes and cuts in any order lose no edit, with seed %i'
     const id = random.below(2) === 0 ? 'a' : 'b';
     if (random.below(3) === 0) {
       isCut = !isCut;
-      if (isCut) pair.cut();
+      if (isCut) pair.cut('a', 'b');
       else pair.world.network.heal();
     } else if (!pair.nodes.has(id)) pair.start(id, 'ab');
     else if (random.below(2) === 0) pair.stop(id);

@@ -8,19 +8,18 @@
  *
  * The wiped node cannot reach `a`, and repairing from `b` alone must not complete its recovery.
  */
-import type { DataNode } from './dataNode.js';
+import type { FullNode } from './fullNode.js';
 import type { Host } from './host.js';
-import { GOSSIP_PORT } from './memberNode.js';
 import type { World } from './world.js';
 
 export interface WipeAfterWriteDeps {
   readonly world: World;
   /** The owners of the key. */
   readonly owners: readonly Host[];
-  readonly nodeOf: (host: Host) => DataNode | undefined;
+  readonly nodeOf: (host: Host) => FullNode | undefined;
   /** `set` and `get` access the key at `quorum`. */
-  readonly set: (node: DataNode) => void;
-  readonly get: (node: DataNode) => void;
+  readonly set: (node: FullNode) => void;
+  readonly get: (node: FullNode) => void;
   /** Crashes a host and erases its data. */
   readonly wipe: (host: Host) => void;
   readonly restart: (host: Host) => void;
@@ -48,11 +47,11 @@ export function wipeAfterWrite({
   if (writerNode === undefined || readerNode === undefined || victim === undefined) {
     throw new Error('a wipe after a write needs three owners');
   }
-  partition(world, writerHost as Host, readerHost as Host);
+  world.cut(writerHost as Host, readerHost as Host);
   set(writerNode);
   world.run(REPLICATE_MS);
   wipe(victim);
-  partition(world, writerHost as Host, victim);
+  world.cut(writerHost as Host, victim);
   world.run(1 + world.random.below(DOWN_MAX_MS));
   restart(victim);
   for (let elapsedMs = 0; elapsedMs < READ_DURATION_MS; elapsedMs += READ_INTERVAL_MS) {
@@ -60,10 +59,4 @@ export function wipeAfterWrite({
     world.run(READ_INTERVAL_MS);
   }
   world.network.heal();
-}
-
-function partition({ network }: World, a: Host, b: Host): void {
-  const [here, there] = [`${a.address}:${GOSSIP_PORT}`, `${b.address}:${GOSSIP_PORT}`];
-  network.cut(here, there);
-  network.cut(there, here);
 }

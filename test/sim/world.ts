@@ -2,9 +2,13 @@ import { setImmediate } from 'node:timers/promises';
 import { type Random, seededRandom } from '../../src/base/random.js';
 import { Host } from './host.js';
 import { DEFAULT_PROFILE, type HostProfile } from './hostProfile.js';
+import { addressOf } from './memberNode.js';
 import { Network } from './network.js';
 import { Scheduler } from './scheduler.js';
 import { Trace } from './trace.js';
+
+/** The longest that a cluster may take to become stable. */
+export const WAIT_MAX_MS = 60_000;
 
 /**
  * Await this between seeds. Nodes leave wake-ups behind that only the real event loop delivers, and
@@ -21,12 +25,12 @@ export class World {
   readonly network: Network;
   readonly random: Random;
   readonly hosts = new Map<string, Host>();
-  readonly #seed: number;
+  readonly seed: number;
   readonly #nextProfile: () => HostProfile;
 
   constructor(seed: number, nextProfile = () => DEFAULT_PROFILE) {
     this.#nextProfile = nextProfile;
-    this.#seed = seed;
+    this.seed = seed;
     this.random = seededRandom(seed);
     this.network = new Network(this.scheduler, seededRandom(seed ^ 0x27d4eb2f), this.trace);
   }
@@ -39,11 +43,21 @@ export class World {
   /** Adds a host, named `n1`, `n2` and so on by default. */
   addHost(id = `n${this.hosts.size + 1}`): Host {
     const index = this.hosts.size + 1;
-    const seed = Math.imul(this.#seed ^ index, 0x2c1b3c6d) ^ Math.imul(index, 0x297a2d39);
+    const seed = Math.imul(this.seed ^ index, 0x2c1b3c6d) ^ Math.imul(index, 0x297a2d39);
     const { scheduler, network } = this;
     const host = new Host({ id, index, scheduler, network, seed, profile: this.#nextProfile() });
     this.hosts.set(id, host);
     return host;
+  }
+
+  addHosts(count: number): Host[] {
+    return Array.from({ length: count }, () => this.addHost());
+  }
+
+  /** Cuts the link between two hosts in both directions, until the network heals. */
+  cut(a: Host, b: Host): void {
+    this.network.cut(addressOf(a), addressOf(b));
+    this.network.cut(addressOf(b), addressOf(a));
   }
 
   /** Looks up a host. Throws a `RangeError` for an unknown id. */
@@ -56,5 +70,20 @@ export class World {
   /** Advances virtual time by `forMs`. */
   run(forMs: number): void {
     this.scheduler.run(this.scheduler.nowMs + forMs);
+  }
+
+  /** Runs in steps until the condition holds. Returns false if it does not within `maxMs`. */
+  runUntil(isDone: () => boolean, stepMs = 10, maxMs = WAIT_MAX_MS): boolean {
+    for (const endMs = this.nowMs + maxMs; !isDone(); this.run(stepMs))
+      if (this.nowMs >= endMs) return false;
+    return true;
+  }
+
+  /** Like `run`, but lets promises settle after each step, as Redis connections need. */
+  async runAsync(forMs: number, stepMs = 1): Promise<void> {
+    for (let ms = 0; ms < forMs; ms += stepMs) {
+      this.run(stepMs);
+      await setImmediate();
+    }
   }
 }

@@ -3,15 +3,15 @@
  * 10 s, every survivor must have taken up its roles, and must serve edits of any key. Seed 1 has 12
  * nodes, and the others have 96.
  */
+
 import { STATUS } from '../../src/protocol/status.js';
 import { OP_INCR } from '../../src/protocol/wire.js';
-import { simulatedConfig } from './config.js';
-import { FullNode, Volume } from './fullNode.js';
+import { Cluster } from './cluster.js';
+import type { FullNode } from './fullNode.js';
 import type { Host } from './host.js';
 import { DEFAULT_PROFILE } from './hostProfile.js';
 import { addressOf } from './memberNode.js';
-import type { Report } from './report.js';
-import { TcpNetwork } from './tcpLinks.js';
+import { type Report, reportOn } from './report.js';
 import { World } from './world.js';
 
 const ZONES = 'xyz';
@@ -27,29 +27,18 @@ const EDITS_PER_NODE = 20;
 const CHANGES_MAX = 3;
 
 function startNodes(world: World, size: number): Map<Host, FullNode> {
-  const network = new TcpNetwork(world);
-  const hosts = Array.from({ length: size }, () => world.addHost());
+  const hosts = world.addHosts(size);
   const join = hosts.slice(0, 3).map(addressOf).join();
-  const config = simulatedConfig({
-    cluster: 'sim',
-    join,
-    'bootstrap-expect': Math.min(size, BOOTSTRAP_MAX),
-  });
-  const start = (host: Host): FullNode => {
-    const node = new FullNode({ host, config, network, volume: new Volume(host) });
-    host.start(() => node);
-    return node;
-  };
-  return new Map(hosts.map((host) => [host, start(host)]));
+  const cluster = new Cluster(world, { join, 'bootstrap-expect': Math.min(size, BOOTSTRAP_MAX) });
+  return new Map(hosts.map((host) => [host, cluster.launch(host)]));
 }
 
-function fail({ network }: World, fault: (typeof FAULTS)[number], host: Host, other: Host): void {
+function fail(world: World, fault: (typeof FAULTS)[number], host: Host, other: Host): void {
+  const { network } = world;
   const [here, there] = [addressOf(host), addressOf(other)];
   if (fault === 'crash') host.crash(false);
-  else if (fault === 'partition') {
-    network.cut(here, there);
-    network.cut(there, here);
-  } else {
+  else if (fault === 'partition') world.cut(host, other);
+  else {
     network.fail('connections', here, there);
     network.fail('connections', there, here);
   }
@@ -62,9 +51,7 @@ function runUntilServing(world: World, nodes: readonly FullNode[], forMs: number
     view.hasConfirmedRoles &&
     view.inSyncMembers.length === nodes.length &&
     !view.isDemoted;
-  for (const endMs = world.nowMs + forMs; !nodes.every(serves); world.run(STEP_MS))
-    if (world.nowMs >= endMs) return false;
-  return true;
+  return world.runUntil(() => nodes.every(serves), STEP_MS, forMs);
 }
 
 export function runZone(seed: number): Report {
@@ -96,16 +83,13 @@ export function runZone(seed: number): Report {
   const [failed, changes] = [survivors.size * EDITS_PER_NODE - acked, version() - before];
   if (failed > 0) violations.push(`${failed} edits have failed`);
   if (changes > CHANGES_MAX) violations.push(`the topology has changed ${changes} times`);
-  for (const host of nodes.keys()) host.crash(false);
-  return {
-    seed,
-    nodes: nodes.size,
-    acked,
-    isScripted: true,
-    faultsFired: { [`${fault}; served after ${tookMs} ms and ${changes} changes`]: 1 },
-    simulatedMs: world.nowMs,
-    events: world.scheduler.count,
-    hash: world.trace.hash,
+  return reportOn(
+    world,
+    {
+      acked,
+      isScripted: true,
+      faultsFired: { [`${fault}; served after ${tookMs} ms and ${changes} changes`]: 1 },
+    },
     violations,
-  };
+  );
 }

@@ -7,8 +7,8 @@ import type { Rpc, RpcHandler } from '../../../../src/cluster/transport/rpc.js';
 import { applyChange, type Change } from '../../../../src/topology/change.js';
 import type { Topology } from '../../../../src/topology/topology.js';
 import { ClusterView } from '../../../../src/topology/view.js';
-import { SILENT_LOG } from '../../../sim/dataNode.js';
 import { ManualTimers } from '../../../support/manualTimers.js';
+import { SILENT_LOG } from '../../../support/silentLog.js';
 import { WORKING_LINKS } from '../../../support/workingLinks.js';
 import { firstTopology, member } from '../support/clusters.js';
 

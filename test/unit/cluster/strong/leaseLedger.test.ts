@@ -4,7 +4,7 @@ import { beforeEach, expect, it } from 'vitest';
 import { systemLeaseFiles } from '../../../../src/cluster/strong/leaseFile.js';
 import { LeaseLedger } from '../../../../src/cluster/strong/leaseLedger.js';
 import { LOCK_GRACE_MS } from '../../../../src/protocol/lock.js';
-import { SILENT_LOG } from '../../../sim/dataNode.js';
+import { SILENT_LOG } from '../../../support/silentLog.js';
 import { tempDir } from '../../../support/tempDir.js';
 
 const MINUTE_MS = 60_000;

@@ -9,9 +9,9 @@ import {
 import { DataKeys, NO_KEYS } from '../../../../src/persistence/disk/encryption.js';
 import { encodeBlock, readBlocks } from '../../../../src/persistence/format/blockFile.js';
 import { STATUS } from '../../../../src/protocol/status.js';
-import { SILENT_LOG } from '../../../sim/dataNode.js';
 import { RaftDisk } from '../../../sim/raftDisk.js';
 import { World } from '../../../sim/world.js';
+import { SILENT_LOG } from '../../../support/silentLog.js';
 
 const entry = (text: string): Entry => ({
   term: 1,

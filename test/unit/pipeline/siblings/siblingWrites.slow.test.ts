@@ -14,10 +14,9 @@ import { STATUS, statusName } from '../../../../src/protocol/status.js';
 import * as wire from '../../../../src/protocol/wire.js';
 import { CLIENT, PEER, type Principal } from '../../../../src/security/principal.js';
 import { type DecodedResponse, frameOf, get, set } from '../../../e2e/support/rawSocket.js';
-import { topologyOf } from '../../../sim/topology.js';
-import { World } from '../../../sim/world.js';
 import { PipelineHarness } from '../../../support/pipelineHarness.js';
 import { unreadLog } from '../../../support/unreadLog.js';
+import { firstTopology, member } from '../../cluster/support/clusters.js';
 
 const MIB = 1024 * 1024;
 const { FLAG_EXPIRY, FLAG_VERSION, FLAG_RETURN_OLD, TYPE_SIBLINGS } = wire;
@@ -118,8 +117,7 @@ describe('a write', () => {
     const node = new Node();
     node.send([node.merge(0, [1])], PEER);
     const { version } = node.meta();
-    const host = new World(1).addHost();
-    node.view.setTopology(topologyOf([host], 1, 'primary-replica'));
+    node.view.setTopology({ ...firstTopology([member('n1')]), strategy: 'primary-replica' });
     expect(node.status(put('k', 1, ''))).toBe('WRONG_STRATEGY');
     expect(node.status(getSiblingsRequest('k'))).toBe('WRONG_STRATEGY');
     expect(node.status(node.merge(-1, [2]), PEER)).toBe('EXISTS');
@@ -128,7 +126,7 @@ describe('a write', () => {
 
   test('that is refused with primaries lets the requests behind it be rerouted', () => {
     const node = new Node();
-    node.view.setTopology(topologyOf([new World(1).addHost()], 1, 'primary-replica'));
+    node.view.setTopology({ ...firstTopology([member('n1')]), strategy: 'primary-replica' });
     const session = node.session();
     session.pause();
     const plain = [set(1, 'a', 'v'), set(3, 'b', 'v')] as const;
