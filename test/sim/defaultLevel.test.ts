@@ -119,14 +119,14 @@ interface Outcome {
   readonly keys: readonly { before: string; after: string[] }[];
 }
 
-/** Four nodes: `a` leads the keys with `tag`, `b` and `c` own them too, and `d` does not. */
+/** Node `a` leads the keys with `tag`, `b` and `c` own them too, and the `others` do not. */
 class Cluster extends ScriptedCluster {
   readonly tag: string;
   readonly #sockets = new Map<string, RespSocket>();
   #runs = 0;
 
-  constructor(strategy: Strategy = 'multi-master') {
-    super([...OWNERS, 'd'], { flags: { strategy } });
+  constructor(strategy: Strategy = 'multi-master', others = 'd') {
+    super([...OWNERS, ...others], { flags: { strategy } });
     this.tag = `{${this.keyWithOwners(...OWNERS)}}`;
   }
 
@@ -245,7 +245,8 @@ describe('every Redis command on keys', () => {
     ['quorum', ['b', 'c']],
     ['all', ['c']],
   ] as const)('is refused at %s without %s, and changes nothing', async (level, down) => {
-    const cluster = await new Cluster().createFixtures();
+    // With five nodes, `a` keeps its lease, so only the level can be the reason.
+    const cluster = await new Cluster('multi-master', 'de').createFixtures();
     cluster.setLevel(level);
     cluster.cut('a', down);
     cluster.setDown([...down]);

@@ -73,7 +73,8 @@ class FailoverScenario {
     const isPrimary = node.view.canServe('write', Buffer.from(key));
     const request = { opcode: OP_SET, flags: FLAG_WITH_META, key, value, level: LEVEL_ONE };
     // A forwarded write would run under another node's epoch.
-    if (!isPrimary) return;
+    const { progress, clock } = node.thread;
+    if (!isPrimary || !progress?.replicaState.hasLease(clock.nowMs() + 100)) return;
     node.send({ ...request, deadlineMs: DEADLINE_MS }, (response) => {
       if (response.status !== STATUS.OK) return;
       this.#count++;

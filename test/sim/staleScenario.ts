@@ -60,7 +60,9 @@ class StaleScenario {
     const ids = this.#hosts.slice(0, -1).map(({ id }) => id);
     this.#cluster = new ScriptedCluster(ids, { world: this.#world });
     this.#cluster.accepted = ['commit'];
-    this.#cluster.start(this.#joiner.id);
+    const { controller } = this.#cluster.start(this.#joiner.id).cluster;
+    // The new node commits the migration, because the stale one may be the controller.
+    Object.defineProperty(controller, 'isActive', { value: true });
     for (const node of this.#cluster.all) node.stopRepairs();
     this.#view.identify('observer');
     this.#view.setTopology(this.#cluster.topology);

@@ -4,9 +4,11 @@
  * and the connections of a killed process are reset. A frozen host is as silent as one that is cut
  * off.
  */
+
 import type { Timer } from '../../src/base/timers.js';
 import type { Link, PeerLinkDeps } from '../../src/cluster/transport/peerLink.js';
 import { ResponseReader } from '../../src/protocol/responseReader.js';
+import { OP_CONTROL, REQUEST_OPCODE_AT, RESPONSE_OPCODE_AT } from '../../src/protocol/wire.js';
 import type { Host } from './host.js';
 import { addressOf } from './memberNode.js';
 import { SMALL_PACKET_BYTES } from './network.js';
@@ -89,7 +91,7 @@ interface Connection {
 /** The listeners and links of all hosts. */
 export class TcpNetwork {
   readonly world: World;
-  /** The size of all requests and responses so far. */
+  /** The size of all requests and responses so far, without the padded probes of control links. */
   sentBytes = 0;
   readonly #listeners = new Map<string, PeerListener>();
   readonly #links = new Set<TcpLink>();
@@ -206,14 +208,14 @@ class TcpLink implements Link {
       if (connection !== this.#connection) return;
       const bytes = Uint8Array.from(frame);
       this.#network.world.trace.bytes(bytes);
-      this.#network.sentBytes += bytes.length;
+      if (bytes[REQUEST_OPCODE_AT] !== OP_CONTROL) this.#network.sentBytes += bytes.length;
       connection.requests.send(() => connection.accepted.receive(bytes), bytes.length);
     }, runId);
   }
 
   #receive(connection: Connection, bytes: Uint8Array): void {
     if (connection !== this.#connection) return;
-    this.#network.sentBytes += bytes.length;
+    if (bytes[RESPONSE_OPCODE_AT] !== OP_CONTROL) this.#network.sentBytes += bytes.length;
     const reader = new ResponseReader();
     reader.reset(bytes);
     this.#deps.onResponses(reader);
