@@ -20,7 +20,6 @@ import {
 import { isTooLargeToSplit } from '../cluster/rebalance/rangeSplitter.js';
 import type { MigrationProgress } from '../cluster/rebalance/streamPlan.js';
 import { VOTE_TIMEOUT_MS } from '../cluster/rebalance/unsharding.js';
-import type { Replicator } from '../cluster/replicator.js';
 import { badRequest } from '../protocol/badRequest.js';
 import { StatusError } from '../protocol/errors.js';
 import type {
@@ -69,7 +68,6 @@ import { parseRaiseRequest, raiseDetails } from './versionRaise.js';
 export interface AdminDeps extends Pick<Runtime, 'clock' | 'timers'> {
   readonly node: ClusterNode;
   readonly stats: () => NodeStats;
-  readonly peers: Replicator;
   readonly settings: Pick<SettingsAdmin, 'change' | 'current'>;
 }
 
@@ -123,7 +121,7 @@ export class ClusterAdmin {
       ...stats(),
       ignoredSettings: topology && ignoredSettings(settings.current.config, topology),
       mayForgetCluster: node.controller.mayForgetCluster,
-      linkIssues: linkIssuesOf(node.gossip, this.#deps.peers.links),
+      linkIssues: linkIssuesOf(node.gossip, node.links),
       roleIssue: node.waits.issue,
       hasCaughtUp: node.waits.phase === 'awaitingRestoration',
       leaveWaitsFor: node.decommission.waitsFor,
@@ -178,8 +176,8 @@ export class ClusterAdmin {
   }
 
   replication(): ReplicationDocument {
-    const { clock, peers } = this.#deps;
-    return replicationDocument(this.#joined, peers, this.#defaultLevel, clock.monotonicMs());
+    const { clock, node } = this.#deps;
+    return replicationDocument(this.#joined, node.data, this.#defaultLevel, clock.monotonicMs());
   }
 
   /** Queries all nodes that gossip considers up. */

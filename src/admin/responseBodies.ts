@@ -7,9 +7,9 @@ import { systemClock } from '../base/clock.js';
 import type { ConsistencyLevel } from '../base/consistencyLevel.js';
 import { MS_PER_S } from '../base/durations.js';
 import type { ClusterNode } from '../cluster/clusterNode.js';
+import type { DataPlane } from '../cluster/dataPlane.js';
 import type { GossipMember } from '../cluster/membership/member.js';
 import type { RangeReport } from '../cluster/rebalance/splitPolicy.js';
-import type { Replicator } from '../cluster/replicator.js';
 import type {
   MembersDocument,
   OwnerRun,
@@ -100,9 +100,9 @@ export function ownershipOf(
 }
 
 /** Replication lag, hints and last repair of each peer. */
-function peersOf(peers: Replicator, nowMs: number): PeerDocument[] {
-  return peers.lags().map(({ id, connected, records, ageMs, hints, hintBytes }) => {
-    const last = peers.repairs.lastRepairOf(id);
+function peersOf(data: DataPlane, nowMs: number): PeerDocument[] {
+  return data.replicator.lags().map(({ id, connected, records, ageMs, hints, hintBytes }) => {
+    const last = data.repairs.lastRepairOf(id);
     return {
       id,
       connected,
@@ -124,12 +124,12 @@ function peersOf(peers: Replicator, nowMs: number): PeerDocument[] {
  */
 export function replicationDocument(
   { topology, placement }: { readonly topology: Topology; readonly placement: Placement },
-  peers: Replicator,
+  data: DataPlane,
   consistency: ConsistencyLevel,
   nowMs: number,
 ): ReplicationDocument {
-  const { runs, equal, slots, keys, items, itemBytes, digestBytes } = peers.repairs.stats;
-  const { dropped, handedOver, kept } = peers.cleanup.stats;
+  const { runs, equal, slots, keys, items, itemBytes, digestBytes } = data.repairs.stats;
+  const { dropped, handedOver, kept } = data.cleanup.stats;
   const { strategy, target, epoch } = topology;
   const { copies } = placement;
   const demoted = target.members.filter((member) => member.demoted).map(({ id }) => id);
@@ -140,8 +140,8 @@ export function replicationDocument(
     epoch,
     demoted,
     consistency,
-    recovering: peers.repairs.isRecovering,
-    peers: peersOf(peers, nowMs),
+    recovering: data.repairs.isRecovering,
+    peers: peersOf(data, nowMs),
     repairs: { runs, equal, slots, keys, items, item_bytes: itemBytes, digest_bytes: digestBytes },
     cleanup: { dropped, handed_over: handedOver, kept },
   };

@@ -1,8 +1,9 @@
 /** Metrics for replication lag, hinted handoff, anti-entropy repair, cleanup and clock skew. */
 
 import { MS_PER_S } from '../base/durations.js';
+import type { ClusterNode } from '../cluster/clusterNode.js';
+import type { DataPlane } from '../cluster/dataPlane.js';
 import type { PeerLag } from '../cluster/replication/peerLag.js';
-import type { Replicator } from '../cluster/replicator.js';
 import type { ReplicationProgress } from '../cluster/shared/replicationProgress.js';
 import { type Family, perItem, prefixed, scalar } from './family.js';
 
@@ -45,7 +46,7 @@ function peerFamilies(lags: readonly PeerLag[]): Family[] {
   ]);
 }
 
-function progressFamilies({ repairs }: Replicator): Family[] {
+function progressFamilies({ repairs }: DataPlane): Family[] {
   const { progress } = repairs.operations;
   const activities = [
     { name: 'catch_up', ...progress.of('catchUp') },
@@ -66,19 +67,19 @@ function progressFamilies({ repairs }: Replicator): Family[] {
   ]);
 }
 
-export function replicationFamilies(peers: Replicator): Family[] {
-  const { runs, equal, slots, keys, items, itemBytes, digestBytes } = peers.repairs.stats;
-  const { trees, examinedKeys, busyMs } = peers.repairs.stats;
-  const { dropped, handedOver, kept } = peers.cleanup.stats;
-  const { sent, copied } = peers.notifier.stats;
-  const { waitingPartitions = 0, laggingOwners = 0 } = peers.durable?.status() ?? {};
+export function replicationFamilies({ data, links }: ClusterNode): Family[] {
+  const { runs, equal, slots, keys, items, itemBytes, digestBytes } = data.repairs.stats;
+  const { trees, examinedKeys, busyMs } = data.repairs.stats;
+  const { dropped, handedOver, kept } = data.cleanup.stats;
+  const { sent, copied } = data.notifier.stats;
+  const { waitingPartitions = 0, laggingOwners = 0 } = data.durable?.status() ?? {};
   return [
-    ...peerFamilies(peers.lags()),
-    ...progressFamilies(peers),
+    ...peerFamilies(data.replicator.lags()),
+    ...progressFamilies(data),
     scalar(
       'orlop_cluster_broken_links',
       'Live members that do not respond over TCP',
-      peers.links.failures.size,
+      links.failures.size,
     ),
     ...prefixed('orlop_replication_durable_', [
       scalar(

@@ -4,7 +4,6 @@ import type { Clock } from '../base/clock.js';
 import type { ConsistencyLevel } from '../base/consistencyLevel.js';
 import { sumOf } from '../base/sum.js';
 import type { ClusterNode } from '../cluster/clusterNode.js';
-import type { Replicator } from '../cluster/replicator.js';
 import type { ReplicationProgress } from '../cluster/shared/replicationProgress.js';
 import type { RaftGroups } from '../cluster/strong/raftGroups.js';
 import type { LogDiskSpace } from '../persistence/dataLog.js';
@@ -48,8 +47,6 @@ export interface MetricSources {
   readonly cluster?: ClusterNode | undefined;
   /** Clock skew and recovery state. Undefined on a standalone node. */
   readonly clocks?: ReplicationProgress | undefined;
-  /** Replication state. Undefined on a standalone node. */
-  readonly peers?: Replicator | undefined;
   readonly strong?: Pick<RaftGroups, 'status'> | undefined;
   /** Undefined if `hit-ratio-curve` is off. */
   readonly estimator?: Pick<HitRatioEstimator, 'curve' | 'readsByPrefix'> | undefined;

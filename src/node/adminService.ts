@@ -34,7 +34,6 @@ import { sumOf } from '../base/sum.js';
 import type { ClusterNode } from '../cluster/clusterNode.js';
 import { incompleteReason, isBehind } from '../cluster/replication/completeness.js';
 import { maxLagMs } from '../cluster/replication/peerLag.js';
-import type { Replicator } from '../cluster/replicator.js';
 import type { Forwarder } from '../cluster/transport/forwarder.js';
 import { packFamilies } from '../metrics/aggregation.js';
 import { databaseSections } from '../metrics/databases.js';
@@ -110,7 +109,7 @@ export class AdminService {
     const parts = { store, lane, pipeline, view, progress, recorder: deps.recorder };
     this.#copies = new PointInTimeSource({ ...systemRuntime, ...parts });
     this.#strayKeys = new StrayKeys({ view, lane, clock: systemClock });
-    const lagMs = (): number => maxLagMs(this.#sources.peers?.lags() ?? []);
+    const lagMs = (): number => maxLagMs(this.#sources.cluster?.data.replicator.lags() ?? []);
     this.#history = new History({
       ...systemRuntime,
       lagMs,
@@ -133,17 +132,13 @@ export class AdminService {
     this.#standalone = version;
   }
 
-  attachReplicator(peers: Replicator): void {
-    this.#sources = { ...this.#sources, peers };
-  }
-
-  attachCluster(node: ClusterNode, peers: Replicator): void {
+  attachCluster(node: ClusterNode): void {
     this.#sources = { ...this.#sources, cluster: node };
     const { settings } = this.#deps;
     const stats = (): NodeStats => this.#nodeStats();
-    this.#admin = new ClusterAdmin({ ...systemRuntime, node, peers, settings, stats });
+    this.#admin = new ClusterAdmin({ ...systemRuntime, node, settings, stats });
     const forwarder = this.#deps.thread.forwarder as Forwarder;
-    const hasLostState = (id: string): boolean => peers.handover.hasLostState(id);
+    const hasLostState = (id: string): boolean => node.handover.hasLostState(id);
     const rpc = createPeerRpc({ ...node, forwarder, clock: systemClock, hasLostState });
     this.#rpc = rpc;
     rpc.serve('curve', () => curveOfNode(this.#sources));
@@ -225,7 +220,7 @@ export class AdminService {
       return new Promise((resolve) => rpc.respond(body, resolve));
     },
     gossip: (datagram) => {
-      this.#sources.peers?.links.receive(datagram);
+      this.#sources.cluster?.links.receive(datagram);
       return null;
     },
     respScanPlan: async () => (await this.#load()).redis.scanPlan(),
@@ -333,9 +328,9 @@ export class AdminService {
   /** The summary that other nodes request for the cluster status. */
   #nodeStats(): NodeStats {
     const { store, keys, uptimeMs, quotaUsage } = this.#sample();
-    const { cluster, clocks, peers, strong, log, shared } = this.#sources;
+    const { cluster, clocks, strong, log, shared } = this.#sources;
+    const data = cluster?.data;
     const { latest } = this.#history;
-    const isStuck = shared.stuckThreads > 0;
     return {
       keys,
       strayKeys: this.#countStrayKeys({ store }),
@@ -344,17 +339,17 @@ export class AdminService {
       memoryLimitBytes: store.memory.storeBytes,
       requestsPerSecond: latest?.requests,
       cpuPercent: latest?.cpu_percent,
-      lags: peers?.lags().map(({ id, ageMs }) => ({ id, ageMs })),
+      lags: data?.replicator.lags().map(({ id, ageMs }) => ({ id, ageMs })),
       recovering: clocks && cluster && isBehind(clocks.replicaState, cluster.view),
-      catchUp: peers?.repairs.operations.progress.of('catchUp'),
-      migration: peers?.repairs.operations.progress.of('migration'),
-      durableIssue: peers?.durable?.status().issue,
-      clockIssue: peers?.clockIssue,
+      catchUp: data?.repairs.operations.progress.of('catchUp'),
+      migration: data?.repairs.operations.progress.of('migration'),
+      durableIssue: data?.durable?.status().issue,
+      clockIssue: data?.clocks.issue,
       diskIssue: log?.issue,
       certificateCoversHost: this.#certificateCoversHost(),
       ...this.#quotaHealth.report(quotaUsage, systemClock.monotonicMs()),
-      threadIssue: isStuck ? 'has a stuck I/O thread, and ignores its peers' : undefined,
-      remotes: peers?.remotes?.reports(),
+      threadIssue: shared.isStuck ? 'has a stuck I/O thread, and ignores its peers' : undefined,
+      remotes: data?.remotes?.reports(),
       instanceId: cluster?.view.instanceId,
       shards: strong?.status().map(shardReportOf),
     };

@@ -5,7 +5,7 @@
  */
 import type { Clock } from '../base/clock.js';
 import type { ClusterNode } from '../cluster/clusterNode.js';
-import type { Replicator } from '../cluster/replicator.js';
+import type { Replicator } from '../cluster/replication/replicator.js';
 import { SHUTDOWN_DELIVERY_MS } from '../config/shutdownTimes.js';
 import type { DrainScope } from '../server/serverThread.js';
 

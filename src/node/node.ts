@@ -18,10 +18,10 @@ import { withResolvers } from '../base/promises.js';
 import { systemRuntime } from '../base/runtime.js';
 import { sleep, systemTimers } from '../base/timers.js';
 import { VERSION } from '../base/version.js';
-import { type ClusterNode, expectedNodeName, startCluster } from '../cluster/clusterNode.js';
+import { buildCluster, type ClusterNode, type ClusterOptions } from '../cluster/clusterNode.js';
+import { replicationFilesOf } from '../cluster/dataPlane.js';
 import { resolveHost } from '../cluster/discovery/dns.js';
-import { sharedOutboxLimits } from '../cluster/replication/peerState.js';
-import { Replicator, type ReplicatorDeps, replicationFilesOf } from '../cluster/replicator.js';
+import { expectedNodeName, openNetwork } from '../cluster/network.js';
 import { createClusterState, type SharedClusterState } from '../cluster/sharedClusterState.js';
 import { StrongService } from '../cluster/strong/strongService.js';
 import { bindHost, checkProtectedMode } from '../config/bindAddress.js';
@@ -210,7 +210,6 @@ class RunningNode implements Node {
   readonly #changeRecorder: ChangeRecorder;
   readonly #thread: ServerThread;
   readonly #clusterState: SharedClusterState | undefined;
-  #replicator: Replicator | undefined;
   readonly #strong: StrongService;
   readonly #sweeper: Sweeper;
   readonly #fieldSweeper: FieldSweeper;
@@ -242,9 +241,9 @@ class RunningNode implements Node {
       storage: raftStorage,
       view: this.#view,
       credentials: this.#clusterState?.credentials,
-      isSilent: () => this.#isStuck,
+      isSilent: () => this.#sharedState.isStuck,
       isSuspect: (id) => this.#cluster?.gossip.member(id)?.state === 'suspect',
-      isCutFrom: (id) => this.#replicator?.links.isCutFrom(id) === true,
+      isCutFrom: (id) => this.#cluster?.links.isCutFrom(id) === true,
       dataForwarder: () => this.#thread.forwarder,
       mayBeInOtherCluster: () =>
         this.#clusterState?.progress.replicaState.mayBeInOtherCluster === true,
@@ -301,11 +300,6 @@ class RunningNode implements Node {
     return this.#thread.router.notReadyReason;
   }
 
-  /** A stuck node sends neither gossip nor Raft messages, so that its peers take over. */
-  get #isStuck(): boolean {
-    return this.#sharedState.stuckThreads > 0;
-  }
-
   #createThread(): ServerThread {
     const limits = limitsOf(this.#config, this.threads, openFilesMax());
     checkResourceLimits(this.#config, limits, this.#log);
@@ -352,7 +346,7 @@ class RunningNode implements Node {
     // The steps that can fail come first.
     if (hasNewQuotas) store.checkQuotas(quotas);
     if (previous.fsync === 'always' && next.fsync !== 'always')
-      this.#replicator?.repairs.recoveryGate.allowAcksBeforeSync();
+      this.#cluster?.data.repairs.recoveryGate.allowAcksBeforeSync();
     security.configure(next);
 
     this.#log.level = next.logLevel;
@@ -416,6 +410,8 @@ class RunningNode implements Node {
   }
 
   async start(): Promise<void> {
+    // Clients can write as soon as the node listens.
+    const isEmpty = this.#parts.store.stats().items === 0;
     await this.#strong.start();
     await this.#listen();
     // The default name has the port, which may have been 0 until now.
@@ -424,7 +420,7 @@ class RunningNode implements Node {
     this.#sweeper.start();
     this.#fieldSweeper.start();
     this.#estimator?.start();
-    await this.#join();
+    await this.#join(isEmpty);
     this.#settings.start(this.#adminService.peerRpc);
     if (process.env[FAULT_INJECTION_ENV] === '1') process.on('SIGUSR2', this.#injectFailure);
     // A node that forms a cluster by itself is a member once it has saved the topology.
@@ -468,7 +464,7 @@ class RunningNode implements Node {
   }
 
   /** A node on a non-loopback address without a cluster key stays standalone. */
-  async #join(): Promise<void> {
+  async #join(isEmpty: boolean): Promise<void> {
     const clusterState = this.#clusterState;
     if (clusterState === undefined) {
       this.#log.info({}, 'no cluster key; gossip is disabled and the node runs standalone');
@@ -477,48 +473,46 @@ class RunningNode implements Node {
       replicationFilesOf(this.#config).clearBaseline?.save(undefined);
       return;
     }
-    const replicator = this.#createReplicator(clusterState, await this.#loadRemotes());
-    this.#replicator = replicator;
-    this.#adminService.attachReplicator(replicator);
-    const cluster = await this.#startCluster(clusterState, replicator);
-    this.#cluster = cluster;
+    const cluster = await this.#startCluster(clusterState, isEmpty);
     checkCertificateHost(this.#config, this.#parts.tls?.current, cluster.gossip.self, this.#log);
-    replicator.repairs.serve(cluster.gossip.rpc);
     this.#events.serve(cluster.gossip.rpc);
-    this.#adminService.attachCluster(cluster, replicator);
+    this.#adminService.attachCluster(cluster);
     void cluster.decommission.done.then(() => this.#onDecommissioned());
   }
 
-  #startCluster(clusterState: SharedClusterState, replicator: Replicator): Promise<ClusterNode> {
-    const view = this.#view;
-    return startCluster({
-      config: this.#config,
-      onWaitReason: (reason) => {
-        this.#sharedState.waitReason = reason;
-      },
-      runtime: systemRuntime,
+  async #startCluster(clusterState: SharedClusterState, isEmpty: boolean): Promise<ClusterNode> {
+    const [config, log, view] = [this.#config, this.#log, this.#view];
+    // A node that cannot persist its hard state would block every migration, so it must exit.
+    const onFailure = (error: Error): void => {
+      const isFatal = error instanceof DiskFailedError || error instanceof InputError;
+      if (isFatal || view.selfIndex < 0) this.#onFailure(error);
+    };
+    const shared = { config, runtime: systemRuntime, log, view, clusterState, onFailure };
+    const createRemotes = await this.#loadRemotes();
+    const network = await openNetwork({
+      ...shared,
+      sharedState: this.#sharedState,
       port: this.port,
       respPort: this.protocolPorts['resp-cluster'],
       plainRespPort: this.protocolPorts.resp,
-      log: this.#log,
-      view,
-      replicator,
-      // A node that cannot persist its hard state would block every migration, so it must exit.
-      failed: (error) => {
-        const isFatal = error instanceof DiskFailedError || error instanceof InputError;
-        if (isFatal || view.selfIndex < 0) this.#onFailure(error);
-      },
-      progress: clusterState.progress,
-      sampleBuffer: clusterState.load,
-      requestLocal: (request, callback) => this.#thread.pipeline.callLocal(request, callback),
-      items: () => this.#parts.store.stats().items,
-      store: this.#parts.store,
-      minThreadVersion: () => this.#sharedState.minTopologyVersion,
-      rekey: (keys) => clusterState.credentials.keys?.replace(keys),
-      strong: this.#strong.groups,
-      isSilent: () => this.#isStuck,
       isReady: () => this.notReadyReason === undefined,
     });
+    try {
+      this.#cluster = buildCluster(network, {
+        ...shared,
+        ...replicationFilesOf(config),
+        thread: this.#thread,
+        dataLog: this.#parts.dataLog,
+        strong: this.#strong.groups,
+        beforeRelease: this.#changeRecorder.record,
+        isEmpty,
+        createRemotes,
+      });
+      return this.#cluster;
+    } catch (error) {
+      await network.close();
+      throw error;
+    }
   }
 
   #onDecommissioned(): void {
@@ -527,43 +521,12 @@ class RunningNode implements Node {
   }
 
   /** Imported lazily, so that a node without remote clusters pays nothing for them. */
-  async #loadRemotes(): Promise<ReplicatorDeps['createRemotes']> {
+  async #loadRemotes(): Promise<ClusterOptions['createRemotes']> {
     const config = this.#config;
     if (config.cluster.remotes === undefined) return undefined;
     const { RemoteClusters } = await import('../cluster/remote/remoteClusters.js');
     const fetchPeerContacts = (name: string) => fetchRemoteContacts(this.#cluster, name);
     return (parts) => new RemoteClusters({ ...parts, config, fetchPeerContacts });
-  }
-
-  #createReplicator(
-    { progress, positions, credentials }: SharedClusterState,
-    createRemotes: ReplicatorDeps['createRemotes'],
-  ): Replicator {
-    return new Replicator({
-      ...systemRuntime,
-      createRemotes,
-      store: this.#parts.store,
-      lane: this.#lane,
-      dataLog: this.#parts.dataLog,
-      view: this.#view,
-      progress,
-      positions,
-      credentials,
-      log: this.#log,
-      topologyVersion: () => this.#sharedState.minTopologyVersion,
-      hasBusyThread: () => this.#sharedState.hasBusyThread(systemClock.nowMs()),
-      minThreadGeneration: () => this.#sharedState.minViewGeneration,
-      forwarder: () => this.#thread.forwarder,
-      sendLocal: (request, callback) => this.#thread.pipeline.callLocal(request, callback),
-      pipeline: () => this.#thread.pipeline,
-      callLocalFrame: (frame, callback) => this.#thread.pipeline.callLocalFrame(frame, callback),
-      limits: sharedOutboxLimits(this.#config.budget.replicationBytes, this.#view),
-      beforeRelease: this.#changeRecorder.record,
-      failureTimeoutMs: this.#config.cluster.failureTimeoutMs,
-      hintMemoryBytes: this.#config.budget.hintBytes,
-      ...replicationFilesOf(this.#config),
-      hasUnsavedTopology: () => this.#cluster?.metadata.hasUnsavedTopology ?? false,
-    });
   }
 
   async #listen(): Promise<void> {
@@ -646,7 +609,7 @@ class RunningNode implements Node {
     this.#ports?.stop();
     await this.#strong.handOver();
     const cluster = this.#cluster;
-    const replicator = this.#replicator;
+    const replicator = cluster?.data.replicator;
     const notifier = this.#events;
     const threads = [this.#thread, this.#supervisor];
     await drainNode({ clock: systemClock, threads, notifier, replicator, cluster }, drainMs);
@@ -669,7 +632,7 @@ class RunningNode implements Node {
     this.#adminService.stop();
     this.#settings.stop();
     this.#parts.security.stop();
-    this.#replicator?.stop();
+    this.#cluster?.stopData();
     await this.#strong.close();
     await this.#parts.loadingServer?.close();
     this.#listener?.stop();
@@ -679,7 +642,7 @@ class RunningNode implements Node {
     this.#listener?.close();
     this.#thread.stop();
     await this.#parts.dataLog?.close(() => {
-      if (haveThreadsStopped) this.#replicator?.onCleanShutdown();
+      if (haveThreadsStopped) this.#cluster?.data.onCleanShutdown();
     });
   }
 }

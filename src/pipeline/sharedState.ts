@@ -240,6 +240,11 @@ export class SharedState {
     return this.counters(0)[COUNTER.stuckThreads] ?? 0;
   }
 
+  /** A stuck node sends neither gossip nor Raft messages, so that its peers take over. */
+  get isStuck(): boolean {
+    return this.stuckThreads > 0;
+  }
+
   /** Whether a thread serves no socket because of a long call. A stuck one is not expected back. */
   hasBusyThread(nowMs: number): boolean {
     for (let lane = 0; lane < this.lanes; lane++) {

@@ -120,6 +120,7 @@ class ConsensusScenario {
         onRejected: () => undefined,
         onFailure: (error) => this.#history.violations.push(`${host.id}: ${error.message}`),
       });
+      controller.start();
       restoreWhenDemoted(host, controller);
       this.#services.set(host, controller.metadata);
       this.#instanceIds.set(host, controller.metadata.self.instanceId);

@@ -9,7 +9,11 @@ import { recoveryReason } from '../../src/admin/readiness.js';
 import { statusDocument } from '../../src/admin/status.js';
 import type { Logger } from '../../src/base/logger.js';
 import { interrupt } from '../../src/base/task.js';
-import { type ClusterNode, startServices } from '../../src/cluster/clusterNode.js';
+import {
+  buildCluster,
+  type ClusterNode,
+  type ClusterOptions,
+} from '../../src/cluster/clusterNode.js';
 import type { HardStateStore } from '../../src/cluster/metadata/metadataService.js';
 import type { RemoteReport } from '../../src/cluster/remote/remoteCluster.js';
 import { RemoteClusters, type ReplicationParts } from '../../src/cluster/remote/remoteClusters.js';
@@ -19,7 +23,6 @@ import type { ShutdownMarker } from '../../src/cluster/repair/rejoin/recoveryGat
 import type { RepairStats } from '../../src/cluster/repair/repairStats.js';
 import type { OutboxLimits } from '../../src/cluster/replication/outbox.js';
 import type { PeerLag } from '../../src/cluster/replication/peerLag.js';
-import { Replicator, type ReplicatorDeps } from '../../src/cluster/replicator.js';
 import {
   createClusterState,
   type SharedClusterState,
@@ -63,7 +66,6 @@ import { createStore } from './store.js';
 import type { AcceptedConnection, TcpNetwork } from './tcpLinks.js';
 
 const OPEN_FILES = 1_024;
-const CLIENT_PORT = 7700;
 /** An I/O thread learns of a change of the view after up to this time. */
 const THREAD_DELAY_MAX_MS = 10;
 
@@ -74,7 +76,7 @@ export class Volume implements ShutdownMarker {
   readonly positions: PositionTable | undefined;
   readonly acksBeforeSync: boolean = false;
   readonly log: LogLink | undefined;
-  readonly stamps: ReplicatorDeps['stamps'];
+  readonly stamps: ClusterOptions['stamps'];
   #isUnclean = false;
   #baseline: ClearBaseline | undefined;
   readonly clearBaseline: ClearBaselineStore = {
@@ -125,7 +127,7 @@ export interface FullNodeDeps {
   /** Of the writes that it keeps for each peer. */
   readonly limits?: OutboxLimits | undefined;
   /** Without these, its hints end with its process. */
-  readonly files?: Pick<ReplicatorDeps, 'hints' | 'hintMemoryBytes' | 'lossTimes'> | undefined;
+  readonly files?: Pick<ClusterOptions, 'hints' | 'hintMemoryBytes' | 'lossTimes'> | undefined;
   /** Slows down its replication to an address, but not the requests that it forwards. */
   readonly replicationDelayMs?: (address: string) => number;
   /** Sees the requests and calls that the core has run. */
@@ -219,7 +221,6 @@ export class FullNode implements Process {
   readonly #thread: ServerThread;
   readonly #ioThreads: readonly ServerThread[];
   readonly #observer: StoreLane;
-  readonly #replicator: Replicator;
   readonly #cluster: ClusterNode;
   readonly #strong: StrongKeyspace | undefined;
   #isRunning = true;
@@ -234,50 +235,20 @@ export class FullNode implements Process {
     const { host, config, network, volume, threads = 0 } = deps;
     this.#sharedState = SharedState.create(1 + threads);
     const { store } = volume;
-    const { clock, timers, random, runId } = host;
+    const { timers, runId } = host;
     const { lanes, arenas } = store;
     const clusterState = createClusterState(config, { runId, lanes, arenas }, volume.positions);
     this.#clusterState = clusterState ?? fail(new Error('gossip is disabled'));
     simulateWakeups(this.#clusterState.progress, timers);
     if (volume.log !== undefined)
       simulateFutex(this.#clusterState.progress.wakeups.changed, timers);
-    const shared = { store, clock, timers, random };
     this.#observer = store.openLane(1 + threads);
     this.#strong = this.#createStrongKeyspace();
     const lane = this.#openLane();
     this.#thread = this.#createThread(lane, this.view);
     this.#ioThreads = Array.from({ length: threads }, (_, n) => this.#createIoThread(1 + n));
-    this.#replicator = new Replicator({
-      ...shared,
-      ...this.#clusterState,
-      lane,
-      makeLink: (linkDeps) =>
-        network.link(host, linkDeps, () => deps.replicationDelayMs?.(linkDeps.host) ?? 0),
-      view: this.view,
-      log: deps.log ?? SILENT_LOG,
-      topologyVersion: () => this.#sharedState.minTopologyVersion,
-      minThreadGeneration: () => this.#sharedState.minViewGeneration,
-      forwarder: () => this.#thread.forwarder,
-      sendLocal: (request, callback) => this.#thread.pipeline.callLocal(request, callback),
-      ...(deps.limits && { limits: deps.limits }),
-      ...deps.files,
-      createRemotes: config.cluster.remotes && ((parts) => createRemotes(deps, parts)),
-      pipeline: () => this.#thread.pipeline,
-      callLocalFrame: (frame, callback) => this.#thread.pipeline.callLocalFrame(frame, callback),
-      shutdownMarker: volume,
-      stamps: volume.stamps,
-      dataLog: volume.log && {
-        ...volume.log,
-        hasDroppedClears: () => true,
-        hasSkippedRecords: false,
-      },
-      checkpointStore: volume.checkpointStore,
-      clearBaseline: volume.clearBaseline,
-      hasUnsavedTopology: () => this.#cluster.metadata.hasUnsavedTopology,
-    });
     this.#strong?.start();
     this.#cluster = this.#startCluster();
-    this.#replicator.repairs.serve(this.#cluster.gossip.rpc);
     const { instanceId } = this.#cluster.metadata.self;
     network.listen({
       host,
@@ -308,7 +279,7 @@ export class FullNode implements Process {
         if (name === 'scripts') return scripts.ask(args as ScriptRequest);
         if (name !== 'gossip') throw new Error('a simulated node has no HTTP API');
         // A timed pause stops only timers and datagrams, like a main thread that hangs.
-        timers.soon(() => this.#replicator.links.receive(args as LinkDatagram));
+        timers.soon(() => this.#cluster.links.receive(args as LinkDatagram));
         return Promise.resolve(null);
       }) as AdminHandler,
       cluster: view,
@@ -347,7 +318,7 @@ export class FullNode implements Process {
       random,
       view: this.view,
       forwarder: () => this.#thread.forwarder,
-      isCutFrom: (id) => this.#replicator.links.isCutFrom(id),
+      isCutFrom: (id) => this.#cluster.links.isCutFrom(id),
       dataForwarder: () => this.#thread.forwarder,
       storage: raft === 'memory' ? volatileStorage() : raft.open(),
       log: SILENT_LOG,
@@ -373,38 +344,47 @@ export class FullNode implements Process {
   /** A whole orderly shutdown, for a scenario that lets promises settle. Call `stop` next. */
   async shutDown(): Promise<void> {
     const { host, config, volume } = this.#deps;
-    const [replicator, cluster] = [this.#replicator, this.#cluster];
+    const cluster = this.#cluster;
+    const { replicator } = cluster.data;
     const threads = [this.#thread, ...this.#ioThreads];
     await drainNode({ clock: host.clock, threads, replicator, cluster }, config.drainMs);
-    if (this.#deps.files !== undefined) replicator.stop();
-    if (volume.close()) replicator.onCleanShutdown();
+    if (this.#deps.files !== undefined) cluster.stopData();
+    if (volume.close()) cluster.data.onCleanShutdown();
   }
 
   #startCluster(): ClusterNode {
-    const { host, config, volume } = this.#deps;
+    const deps = this.#deps;
+    const { host, config, volume } = deps;
     const { clock, timers, random } = host;
     const member = createMemberNode(host, {
       join: config.cluster.join,
       failureTimeoutMs: config.cluster.failureTimeoutMs,
     });
-    this.view.identify(host.id);
     const network = { ...member, close: () => Promise.resolve() };
-    return startServices(network, {
+    return buildCluster(network, {
       config,
       runtime: { clock, timers, random },
       hardStateStore: this.#deps.hardStateStore ?? hardStateStoreOf(host),
-      port: CLIENT_PORT,
       log: this.#deps.log ?? SILENT_LOG,
       view: this.view,
-      replicator: this.#replicator,
-      failed: fail,
-      progress: this.#clusterState.progress,
-      sampleBuffer: this.#clusterState.load,
-      requestLocal: (request, callback) => this.#thread.pipeline.callLocal(request, callback),
-      items: () => volume.store.stats().items,
-      store: volume.store,
-      minThreadVersion: () => this.#sharedState.minTopologyVersion,
-      rekey: () => undefined,
+      thread: this.#thread,
+      clusterState: this.#clusterState,
+      onFailure: fail,
+      makeLink: (linkDeps) =>
+        deps.network.link(host, linkDeps, () => deps.replicationDelayMs?.(linkDeps.host) ?? 0),
+      limits: deps.limits,
+      ...deps.files,
+      createRemotes: config.cluster.remotes && ((parts) => createRemotes(deps, parts)),
+      isEmpty: volume.store.stats().items === 0,
+      shutdownMarker: volume,
+      stamps: volume.stamps,
+      dataLog: volume.log && {
+        ...volume.log,
+        hasDroppedClears: () => true,
+        hasSkippedRecords: false,
+      },
+      checkpointStore: volume.checkpointStore,
+      clearBaseline: volume.clearBaseline,
       strong: this.strongGroups,
     });
   }
@@ -429,7 +409,7 @@ export class FullNode implements Process {
   }
 
   lags(): PeerLag[] {
-    return this.#replicator.lags();
+    return this.#cluster.data.replicator.lags();
   }
 
   /** The number of writes that peers have not acknowledged. */
@@ -438,20 +418,20 @@ export class FullNode implements Process {
   }
 
   get hintBytes(): number {
-    return this.#replicator.hintBytes;
+    return this.#cluster.data.replicator.hintBytes;
   }
 
   get clockIssue(): string | undefined {
-    return this.#replicator.clockIssue;
+    return this.#cluster.data.clocks.issue;
   }
 
   /** Makes all later repairs fail, because they would hide the writes that replication loses. */
   stopRepairs(): void {
-    this.#replicator.repairs.operations.plan = interrupt;
+    this.#cluster.data.repairs.operations.plan = interrupt;
   }
 
   get repairStats(): RepairStats {
-    return this.#replicator.repairs.stats;
+    return this.#cluster.data.repairs.stats;
   }
 
   /** Stops the node from sending its writes before it answers them. */
@@ -583,11 +563,11 @@ export class FullNode implements Process {
   }
 
   get remoteReports(): RemoteReport[] {
-    return this.#replicator.remotes?.reports() ?? [];
+    return this.#cluster.data.remotes?.reports() ?? [];
   }
 
   get durableIssue(): string | undefined {
-    return this.#replicator.durable?.status().issue;
+    return this.#cluster.data.durable?.status().issue;
   }
 
   /** The issues in this node's cluster status; none if it is healthy. */
@@ -607,7 +587,7 @@ export class FullNode implements Process {
             memoryBytes: 0,
             uptimeMs: 0,
             roleIssue: waits.issue,
-            linkIssues: linkIssuesOf(gossip, this.#replicator.links),
+            linkIssues: linkIssuesOf(gossip, this.#cluster.links),
           },
         ],
       ]),
@@ -622,7 +602,7 @@ export class FullNode implements Process {
     this.#thread.pipeline.flush();
     this.#deps.network.reset(this.#deps.host);
     this.#strong?.stop();
-    this.#replicator.stop();
+    this.#cluster.stopData();
     void this.#cluster.close();
     for (const thread of [this.#thread, ...this.#ioThreads]) thread.stop();
   }

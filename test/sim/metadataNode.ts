@@ -152,6 +152,7 @@ export function createMetadataNode(host: Host, options: MetadataNodeOptions): Me
       options.onFailure(error);
     },
   });
+  controller.start();
   restoreWhenDemoted(host, controller);
   const { metadata } = controller;
   view.identify(host.id, metadata.self.instanceId);

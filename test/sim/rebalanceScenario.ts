@@ -167,7 +167,7 @@ class RebalanceScenario {
     const list = this.#seedHosts.map((seedHost) => `@${addressOf(seedHost)}`);
     const own = `@${addressOf(host)}`;
     const cluster = Buffer.from(random.bytes(8)).toString('hex');
-    return new Controller({
+    const controller = new Controller({
       gossip,
       bootstrap: createBootstrap(list, list.includes(own) ? own : undefined, cluster, SETTINGS),
       clock,
@@ -182,6 +182,8 @@ class RebalanceScenario {
       onRejected: () => undefined,
       onFailure: (error) => this.#violations.add(`${host.id}: ${error.message}`),
     });
+    controller.start();
+    return controller;
   }
 
   /** Shares one object among equal topologies, so that placement is computed only once. */

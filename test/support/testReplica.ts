@@ -25,7 +25,7 @@ import {
 } from '../../src/cluster/repair/repairSession.js';
 import { RepairStats } from '../../src/cluster/repair/repairStats.js';
 import { ReplicationProgress } from '../../src/cluster/shared/replicationProgress.js';
-import type { RpcHandler } from '../../src/cluster/transport/rpc.js';
+import type { Rpc, RpcHandler } from '../../src/cluster/transport/rpc.js';
 import type { SendRequest } from '../../src/pipeline/scan.js';
 import { ResponseReader } from '../../src/protocol/responseReader.js';
 import { ClusterView } from '../../src/topology/view.js';
@@ -144,12 +144,7 @@ export class TestReplica {
     { loss = 0, sendBatch = this.sendBatch, ...options }: RepairOptions = {},
   ): Promise<RepairReport> {
     let responses = 0;
-    const client = new RepairClient({
-      ...this.#deps,
-      forwarder: () => undefined,
-      connected: () => undefined,
-    });
-    client.links = {
+    const rpc: Rpc = {
       serve: ignore,
       request: (_, __, body, ___, callback) =>
         systemTimers.soon(() =>
@@ -158,6 +153,12 @@ export class TestReplica {
           ),
         ),
     };
+    const client = new RepairClient({
+      ...this.#deps,
+      forwarder: () => undefined,
+      connected: () => undefined,
+      rpc,
+    });
     const deps = {
       ...this.#deps,
       client,

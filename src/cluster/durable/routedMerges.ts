@@ -12,14 +12,14 @@ import type { CallLocalFrame } from '../repair/batches.js';
 /** Like `callLocalFrame`, but passes merges through the coordinator, as if a peer had sent them. */
 export function withRoutedMerges(
   view: ClusterView,
-  pipeline: () => Pick<Pipeline, 'open' | 'submit' | 'close'>,
+  pipeline: Pick<Pipeline, 'open' | 'submit' | 'close'>,
   callLocalFrame: CallLocalFrame,
 ): CallLocalFrame {
   return (frame, callback) => {
     if (view.durable === 0) return callLocalFrame(frame, callback);
     const session = new FrameCall(PEER, callback);
-    pipeline().open(session);
-    pipeline().submit(session, frame);
-    return () => pipeline().close(session);
+    pipeline.open(session);
+    pipeline.submit(session, frame);
+    return () => pipeline.close(session);
   };
 }

@@ -37,10 +37,6 @@ export interface MasterHandoverDeps
   readonly hasDelivered: (id: string, generation: number) => boolean;
   readonly links: Pick<LinkMonitor, 'reaches' | 'isBroken'>;
   readonly catchUpGate: Pick<CatchUpGate, 'onMissedWritesOf'>;
-}
-
-/** The parts that exist only once the node gossips. */
-export interface HandoverServices {
   readonly rpc: Rpc;
   readonly lease: Pick<MasterLease, 'state' | 'actsAlone' | 'release' | 'haveGrantsEnded'>;
   /** Why this node's own data does not allow it to take up roles, if it does not. */
@@ -107,7 +103,6 @@ function movesNoRole(before: MasterState, after: MasterState): boolean {
 
 export class MasterHandover {
   readonly #deps: MasterHandoverDeps;
-  #services: HandoverServices | undefined;
   /** The topology and the live peers of the current generation. */
   #topology: Topology | undefined;
   #peers: readonly string[] = [];
@@ -132,24 +127,19 @@ export class MasterHandover {
   #own = { isStopping: false, isSteppingDown: false };
   #wait: Wait | undefined;
   #timer: Timer | undefined;
+  #isStopped = false;
 
   constructor(deps: MasterHandoverDeps) {
     this.#deps = deps;
     deps.view.onTopology(() => this.refresh());
     deps.view.onLiveness(() => this.refresh());
-  }
-
-  start(services: HandoverServices): void {
-    this.#services = services;
-    services.rpc.serve(RPC_TOPICS.handover, (from, body, reply) =>
+    deps.rpc.serve(RPC_TOPICS.handover, (from, body, reply) =>
       reply(this.#statusFor(from, this.#receive(from, body))),
     );
-    this.refresh();
-    this.#schedule(this.#minPollMs);
   }
 
   stop(): void {
-    this.#services = undefined;
+    this.#isStopped = true;
     this.#timer?.cancel();
   }
 
@@ -170,7 +160,7 @@ export class MasterHandover {
     const { isStopping, isSteppingDown } = this.#own;
     const stopping = peers.filter((id) => this.#hasReported(id, FLAG.stopping));
     if (isStopping) stopping.push(view.self);
-    const state = { ...NORMAL_STATE, ...this.#services?.lease.state, stopping, isSteppingDown };
+    const state = { ...NORMAL_STATE, ...this.#deps.lease.state, stopping, isSteppingDown };
     const isSame = isDeepStrictEqual([state, peers], [view.masterState, this.#peers]);
     if (isSame && topology === this.#topology) {
       if (!this.#timer && peers.some(this.#needsPoll)) this.#schedule(this.#minPollMs);
@@ -303,7 +293,7 @@ export class MasterHandover {
     const isBehind =
       view.bypassed.includes(id) || (view.mayHaveDiverged && links.isBroken(view.self, id));
     if (!isBehind && this.hasDeliveredTo(id)) flags |= FLAG.delivered;
-    if (request && this.#services?.lease.haveGrantsEnded(request.timeMs)) flags |= FLAG.grantsEnded;
+    if (request && this.#deps.lease.haveGrantsEnded(request.timeMs)) flags |= FLAG.grantsEnded;
     if (view.isDemoted || (view.hasConfirmedRoles && replicaState.hasLease(timeMs)))
       flags |= FLAG.serving;
     if (view.hasRejoined) flags |= FLAG.rejoined;
@@ -327,7 +317,7 @@ export class MasterHandover {
       this.#reports.set(id, status);
     this.refresh();
     if (status.cluster !== this.#topology?.cluster) return undefined;
-    if (status.flags & FLAG.delivered) this.#services?.lease.release(id, status.version);
+    if (status.flags & FLAG.delivered) this.#deps.lease.release(id, status.version);
     return status;
   }
 
@@ -347,7 +337,7 @@ export class MasterHandover {
     const { flags } = progress.replicaState;
     const request = this.#statusFor(id);
     this.#polling.add(id);
-    this.#services?.rpc.request(id, RPC_TOPICS.handover, request, RPC_TIMEOUT_MS, (body) => {
+    this.#deps.rpc.request(id, RPC_TOPICS.handover, request, RPC_TIMEOUT_MS, (body) => {
       this.#polling.delete(id);
       const status = this.#receive(id, body);
       if (status === undefined || changes !== this.#roleChanges) return;
@@ -372,7 +362,8 @@ export class MasterHandover {
 
   #schedule(delayMs: number): void {
     this.#timer?.cancel();
-    if (this.#services) this.#timer = this.#deps.timers.after(delayMs, () => this.#tick()).unref();
+    if (!this.#isStopped)
+      this.#timer = this.#deps.timers.after(delayMs, () => this.#tick()).unref();
   }
 
   readonly #needsPoll = (id: string): boolean => {
@@ -401,8 +392,8 @@ export class MasterHandover {
   #advance(): void {
     const { view } = this.#deps;
     this.#checkDeposed();
-    if (!view.hasConfirmedRoles && this.#services) {
-      this.#wait = this.#confirmationWait(this.#services);
+    if (!view.hasConfirmedRoles) {
+      this.#wait = this.#confirmationWait();
       if (this.#wait === undefined) view.confirm();
     }
     const { silent, agreeing } = SETTLE_TIMEOUT_MS;
@@ -411,8 +402,8 @@ export class MasterHandover {
     if (!this.#peers.some(isAwaited)) view.settle();
   }
 
-  #confirmationWait({ lease, ownDataWait }: HandoverServices): Wait | undefined {
-    const { view, clock } = this.#deps;
+  #confirmationWait(): Wait | undefined {
+    const { view, clock, lease, ownDataWait } = this.#deps;
     return confirmationWait({
       view,
       ageMs: this.#ageMs,

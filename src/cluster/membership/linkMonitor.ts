@@ -40,18 +40,14 @@ export interface LinkMonitorDeps extends Runtime {
   /** Whether the link for replication to a member is up. */
   readonly isReplicating: (id: string) => boolean;
   /** See `SharedState.hasBusyThread`. */
-  readonly hasBusyThread?: (() => boolean) | undefined;
+  readonly hasBusyThread: () => boolean;
   /** Tells the threads whether a member, which may be this node, is busy. */
   readonly setBusy: (id: string, isBusy: boolean) => void;
-}
-
-/** The parts that exist only once the node gossips. */
-export interface LinkMonitorServices {
   readonly gossip: Gossip;
   /** Called when a further link is known to be broken, and when `hasAllReports` becomes true. */
   readonly onChange: () => void;
   /** While this is true, the links carry no gossip. */
-  readonly isSilent?: (() => boolean) | undefined;
+  readonly isSilent: () => boolean;
 }
 
 /** The node `from` cannot reach the node `to`. */
@@ -121,31 +117,26 @@ export class LinkMonitor implements GossipLinks {
   readonly #reports = new Map<string, { unreachable: readonly string[]; atMs: number }>();
   /** By member, the ticks for which it still counts as busy. */
   readonly #busyTicks = new Map<string, number>();
-  #services: LinkMonitorServices | undefined;
   #nextPadded = 0;
   /** The ticks since this node last learned of another broken link. */
   #quietTicks = REPORTING_TICKS + 1;
   #timer: Timer | undefined;
+  #isStopped = false;
 
   constructor(deps: LinkMonitorDeps) {
     this.#deps = deps;
     deps.view.onTopology(() => this.#syncLinks());
-  }
-
-  start(services: LinkMonitorServices): void {
-    const { gossip } = services;
-    this.#services = services;
+    const { gossip } = deps;
     gossip.setLinks(this);
     gossip.onChange(() => this.#syncLinks());
     gossip.rpc.serve(RPC_TOPICS.links, (from, body, reply) => {
       this.#onReport(from, body);
       reply(new Uint8Array(0));
     });
-    this.#syncLinks();
   }
 
   stop(): void {
-    this.#services = undefined;
+    this.#isStopped = true;
     this.#timer?.cancel();
     for (const { link } of this.#peers.values()) link.stop();
     this.#peers.clear();
@@ -154,8 +145,7 @@ export class LinkMonitor implements GossipLinks {
   /** Whether this node's link to a member has been tested, and has not been broken lately. */
   reaches(id: string): boolean {
     const peer = this.#peers.get(id);
-    if (peer === undefined) return this.#services === undefined;
-    return responds(peer) && peer.mendingTicks === 0;
+    return peer !== undefined && responds(peer) && peer.mendingTicks === 0;
   }
 
   /** Whether `from`, which may be this node, is known to be unable to reach `to`. */
@@ -206,8 +196,7 @@ export class LinkMonitor implements GossipLinks {
   /** A new process, or one that returns to life, gets a new link, which has no backoff to await. */
   #syncLinks(): void {
     const { view, timers } = this.#deps;
-    const gossip = this.#services?.gossip;
-    if (gossip === undefined) return;
+    if (this.#isStopped) return;
     const members = new Map(view.peers.map((member) => [member.id, member]));
     for (const [id, peer] of this.#peers) {
       const { host, port, instanceId } = members.get(id) ?? {};
@@ -229,7 +218,7 @@ export class LinkMonitor implements GossipLinks {
   }
 
   #bootIdOf(id: string): string | undefined {
-    const member = this.#services?.gossip.member(id);
+    const member = this.#deps.gossip.member(id);
     return member !== undefined && isPresent(member) ? member.bootId : undefined;
   }
 
@@ -243,15 +232,13 @@ export class LinkMonitor implements GossipLinks {
   }
 
   #tick(): void {
-    const { clock, view, hasBusyThread } = this.#deps;
-    const services = this.#services;
-    if (services === undefined) return;
-    const isBusy = hasBusyThread?.() === true;
+    const { clock, view, gossip, hasBusyThread, onChange } = this.#deps;
+    const isBusy = hasBusyThread();
     for (const [id, ticks] of this.#busyTicks) this.#setBusyTicks(id, ticks - 1);
     if (isBusy) this.#setBusyTicks(view.self, BUSY_TICKS);
     const peers = [...this.#peers.values()];
     const before = this.#unreachable;
-    for (const peer of peers) this.#judge(peer, services.gossip);
+    for (const peer of peers) this.#judge(peer, gossip);
     // One lost probe may be the first sign of a fault of this node, which all links then share.
     const padsAll = peers.some(({ bootId, link }) => bootId !== undefined && link.unanswered === 1);
     for (const [at, { link }] of peers.entries())
@@ -259,8 +246,8 @@ export class LinkMonitor implements GossipLinks {
     this.#nextPadded = (this.#nextPadded + PADDED_PER_TICK) % Math.max(1, peers.length);
     for (const [id, { atMs }] of this.#reports)
       if (clock.monotonicMs() - atMs > REPORT_LIFETIME_MS) this.#reports.delete(id);
-    this.#report(services.gossip, isBusy);
-    if (++this.#quietTicks === REPORTING_TICKS) services.onChange();
+    this.#report(gossip, isBusy);
+    if (++this.#quietTicks === REPORTING_TICKS) onChange();
     this.#noteGrowth(before, this.#unreachable);
   }
 
@@ -273,7 +260,7 @@ export class LinkMonitor implements GossipLinks {
   #noteGrowth(before: readonly string[], after: readonly string[]): void {
     if (after.every((id) => before.includes(id))) return;
     this.#quietTicks = 0;
-    this.#services?.onChange();
+    this.#deps.onChange();
   }
 
   #judge(peer: Peer, gossip: Gossip): void {
@@ -357,8 +344,8 @@ export class LinkMonitor implements GossipLinks {
   send(to: string, body: Uint8Array): void {
     const { view, random } = this.#deps;
     const peer = this.#peers.get(to);
-    if (peer === undefined || this.#services === undefined || this.#services.isSilent?.()) return;
-    const datagram = { to, from: view.self, bootId: this.#services.gossip.self.bootId, body };
+    if (peer === undefined || this.#deps.isSilent()) return;
+    const datagram = { to, from: view.self, bootId: this.#deps.gossip.self.bootId, body };
     const isDirect = responds(peer) || peer.bootId === undefined;
     const [via = peer] = isDirect
       ? []
@@ -369,8 +356,8 @@ export class LinkMonitor implements GossipLinks {
   /** Takes a datagram that one of this node's threads has received. */
   receive(datagram: LinkDatagram): void {
     const { to, from, bootId, body } = datagram;
-    if (this.#services?.isSilent?.()) return;
-    if (to === this.#deps.view.self) this.#services?.gossip.receiveOverLink(bootId, from, body);
+    if (this.#isStopped || this.#deps.isSilent()) return;
+    if (to === this.#deps.view.self) this.#deps.gossip.receiveOverLink(bootId, from, body);
     else this.#peers.get(to)?.link.sendGossip(datagram);
   }
 }

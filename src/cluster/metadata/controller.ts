@@ -140,10 +140,12 @@ export class Controller {
   /** When each member unknown to gossip was first missed, in monotonic milliseconds. */
   #missingSinceMs = new Map<string, number>();
   readonly #successors: Successors;
-  readonly #timer;
+  #timer: Timer | undefined;
   #reconcileTimer: Timer | undefined;
   /** When this node last reached no majority. */
   #inMinorityMs = Number.NEGATIVE_INFINITY;
+  /** The cluster of the latest topology. */
+  #cluster: string | undefined;
   #joiningSuspended = false;
   #ticks = 0;
   readonly #exchange: StatusExchange;
@@ -162,33 +164,14 @@ export class Controller {
   /** The last result of the `JoinCheck` for a cluster that this node has found by itself. */
   #refusal: string | undefined;
 
-  /** Call before gossip starts. Throws the errors of the hard state store. */
+  /** Throws the errors of the hard state store. */
   constructor(deps: ControllerDeps) {
     this.#deps = deps;
-    const { gossip, bootstrap, timers, random } = deps;
+    const { gossip, bootstrap, random } = deps;
     this.#bootstrap = bootstrap;
     this.#startedMs = deps.clock.monotonicMs();
     this.#successors = new Successors(deps.policy.replaceAfterMs);
-    let cluster: string | undefined;
-    const onTopology = (topology: Topology): void => {
-      if (cluster !== undefined && cluster !== topology.cluster) {
-        // This node may once have been a member of that cluster, but has none of its data.
-        deps.onEmptyState?.();
-        // Its other threads still have the old topology.
-        this.#listen();
-      }
-      cluster = topology.cluster;
-      if (topology.target.members.length > 1) this.#firstPeersMs ??= deps.clock.monotonicMs();
-      this.#wasConfirmed ||= !this.#isUnconfirmed;
-      // A node that crashed just before its removal may have been made an owner again.
-      const isOwner = (memberOf(topology.target, gossip.self.id)?.weight ?? 0) > 0;
-      if (isOwner && topology.target.members.length > 1 && this.metadata.isMember)
-        this.departures.setHasLeft(false);
-      this.#successors.onTopology(topology, deps.clock.monotonicMs());
-      gossip.publishState(RPC_TOPICS.metadata, topology.version, encodeAnnouncement(topology));
-      deps.onTopology(topology);
-      this.reconcileSoon();
-    };
+    const onTopology = (topology: Topology): void => this.#onTopology(topology);
     const peers = (): string[] => this.#joinPeers();
     const mayAdmit = (id: string): boolean =>
       !this.#isUnconfirmed && !deps.joinCheck?.isRunning && !this.departures.isListed(id);
@@ -203,8 +186,28 @@ export class Controller {
     });
     this.#gate = new BootstrapGate(gossip, this.#exchange);
     this.#watchGossip();
-    this.#start(onTopology);
-    this.#timer = timers.every(TICK_MS, () => this.#tick());
+  }
+
+  #onTopology(topology: Topology): void {
+    const deps = this.#deps;
+    const { gossip } = deps;
+    if (this.#cluster !== undefined && this.#cluster !== topology.cluster) {
+      // This node may once have been a member of that cluster, but has none of its data.
+      deps.onEmptyState?.();
+      // Its other threads still have the old topology.
+      this.#listen();
+    }
+    this.#cluster = topology.cluster;
+    if (topology.target.members.length > 1) this.#firstPeersMs ??= deps.clock.monotonicMs();
+    this.#wasConfirmed ||= !this.#isUnconfirmed;
+    // A node that crashed just before its removal may have been made an owner again.
+    const isOwner = (memberOf(topology.target, gossip.self.id)?.weight ?? 0) > 0;
+    if (isOwner && topology.target.members.length > 1 && this.metadata.isMember)
+      this.departures.setHasLeft(false);
+    this.#successors.onTopology(topology, deps.clock.monotonicMs());
+    gossip.publishState(RPC_TOPICS.metadata, topology.version, encodeAnnouncement(topology));
+    deps.onTopology(topology);
+    this.reconcileSoon();
   }
 
   #watchGossip(): void {
@@ -228,7 +231,8 @@ export class Controller {
     });
   }
 
-  #start(onTopology: (topology: Topology) => void): void {
+  /** Reports the saved topology, if there is one. Call it before gossip starts. */
+  start(): void {
     const { metadata, hasSeeds } = this;
     const { gossip, bootstrap, onEmptyState, holdsStrongKeys, joinCheck } = this.#deps;
     const known = metadata.topology;
@@ -250,11 +254,12 @@ export class Controller {
     this.#updateConfirmation();
     joinCheck?.setJoining(metadata.isDissolved);
     if (metadata.startedEmpty) onEmptyState?.();
-    if (known !== undefined) onTopology(known);
+    if (known !== undefined) this.#onTopology(known);
     metadata.start();
     if (formsAlone) metadata.setDiscoveredVoters([gossip.self.id]);
     // At once, so that the version of an upgraded single node can be raised when it is ready.
     else if (known !== undefined && metadata.isAlone) this.#updateOwnEntry(known);
+    this.#timer = this.#deps.timers.every(TICK_MS, () => this.#tick());
   }
 
   /** Whether this node was given any node to contact. */
@@ -573,7 +578,7 @@ export class Controller {
   }
 
   stop(): void {
-    this.#timer.cancel();
+    this.#timer?.cancel();
     this.#reconcileTimer?.cancel();
     this.metadata.stop();
   }

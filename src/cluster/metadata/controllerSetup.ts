@@ -120,7 +120,7 @@ function ignoredSettingsLogger(config: Config, log: Logger): (topology: Topology
 }
 
 /** Keeps the view's down members and Redis ports up to date. */
-function watchLiveness(gossip: Gossip, view: ClusterView): void {
+export function watchLiveness(gossip: Gossip, view: ClusterView): void {
   const update = (): void => {
     const present = new Set(gossip.members().flatMap((it) => (isPresent(it) ? it.id : [])));
     const ids = membersOf(view.topology).map(({ id }) => id);
@@ -134,7 +134,6 @@ function watchLiveness(gossip: Gossip, view: ClusterView): void {
   view.onTopology(update);
 }
 
-/** Runs `read`, turning a corrupt hard state into an `InputError`. */
 /** Turns the errors of a corrupt state file into an `InputError`. */
 export function withStateErrors<T>(read: () => T): T {
   try {
@@ -173,10 +172,9 @@ function nodeNameIn({ instanceId, current }: HardState): string | undefined {
   return membersOf(current).find((member) => member.instanceId === instanceId)?.id;
 }
 
-/** Call before gossip starts. Throws `InputError` if the state file is corrupt. */
+/** Throws `InputError` if the state file is corrupt. */
 export function setUpController(deps: ControllerSetupDeps): Controller {
   const { gossip, config, log, view } = deps;
-  watchLiveness(gossip, view);
   const { replaceAfterMs } = config.cluster;
   const warnIgnored = ignoredSettingsLogger(config, log);
   return withStateErrors(

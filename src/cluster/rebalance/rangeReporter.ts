@@ -19,7 +19,7 @@ export interface RangeReporterDeps extends Runtime {
   readonly view: ClusterView;
   readonly requestSamples: Pick<RequestSampleReader, 'take'>;
   /** Sends a request to the local store. */
-  readonly requestLocal: SendRequest;
+  readonly sendLocal: SendRequest;
   /** The number of keys on this node. */
   readonly items: () => number;
 }
@@ -96,14 +96,14 @@ export class RangeReporter {
 
   /** Samples the keys of the store. */
   #sampleStore(): void {
-    const { timers, requestLocal } = this.#deps;
+    const { timers, sendLocal } = this.#deps;
     const keys: Uint8Array[] = [];
     const values: WeightedKey[] = [];
     let pages = 0;
     this.#scanning = true;
     scanPages({
       timers,
-      send: requestLocal,
+      send: sendLocal,
       cursor: this.#cursor,
       pageKeys: PAGE_KEYS,
       shouldContinue: () => pages < PAGES_PER_ROUND && !this.#stopped,
@@ -125,12 +125,12 @@ export class RangeReporter {
 
   /** Reads the value size of one random key of the page. A tombstone has an empty value. */
   #sampleValue(page: Page, callback: (value: WeightedKey | undefined) => void): void {
-    const { random, requestLocal } = this.#deps;
+    const { random, sendLocal } = this.#deps;
     const entries = entriesOf(page);
     const key = entries[random.below(Math.max(1, entries.length))]?.key;
     if (key === undefined) callback(undefined);
     else {
-      requestLocal(peekRequest(key, true), (response) => {
+      sendLocal(peekRequest(key, true), (response) => {
         callback(response && { key, weight: response.bodyEnd - response.bodyAt });
       });
     }

@@ -27,13 +27,11 @@ export interface UnshardingDeps
   extends Pick<NodeContext, 'clock' | 'timers' | 'view' | 'progress'> {
   readonly rpc: AdminRpc;
   readonly store: Pick<Store, 'setReadOnlyDatabases' | 'stats'>;
-  readonly replicator: {
-    readonly durable: Pick<DurableReplication, 'hasDeliveredEarlierTerms'> | undefined;
-  };
-  readonly requestLocal: SendRequest;
+  readonly durable: () => Pick<DurableReplication, 'hasDeliveredEarlierTerms'> | undefined;
+  readonly sendLocal: SendRequest;
   /** A thread reports a version once it has executed the requests that it had accepted before. */
   readonly minThreadVersion: () => number;
-  readonly controller: () => Pick<Controller, 'isActive' | 'metadata'>;
+  readonly controller: Pick<Controller, 'isActive' | 'metadata'>;
 }
 
 type Question = ClusterMethods['isEmpty']['args'];
@@ -109,7 +107,7 @@ export class Unsharding {
     const { version, target } = topology;
     const { unsharding = 0 } = target;
     if (this.#isInUse(version)) this.#setReadOnly(unsharding);
-    const controller = this.#deps.controller();
+    const controller = this.#deps.controller;
     if (unsharding === 0 || topology === this.#polled || !controller.isActive) return;
     this.#polled = topology;
     void this.checkEmpty(topology, unsharding).then((reason) => {
@@ -134,7 +132,7 @@ export class Unsharding {
   }
 
   *#search({ cluster, version, databases }: Question, vote: (isEmpty: boolean) => void): Task {
-    const { view, clock, timers, store, requestLocal, controller, replicator } = this.#deps;
+    const { view, clock, timers, store, sendLocal, controller, durable } = this.#deps;
     const endMs = clock.monotonicMs() + VOTE_TIMEOUT_MS;
     const hasTime = (): boolean => !this.#isStopped && clock.monotonicMs() < endMs;
     const isReady = (): boolean =>
@@ -144,8 +142,8 @@ export class Unsharding {
       // Unsharding moves a durable key to another partition, whose entries have no order with those
       // of the old one. So the old entries must be delivered first, or a late delete among them
       // could follow a new write of the key.
-      ((databases & view.durable) === 0 || replicator.durable?.hasDeliveredEarlierTerms === true) &&
-      !controller().metadata.hasUnsavedTopology;
+      ((databases & view.durable) === 0 || durable()?.hasDeliveredEarlierTerms === true) &&
+      !controller.metadata.hasUnsavedTopology;
     while (!isReady()) {
       if (!hasTime()) return;
       yield* pause(timers, POLL_MS);
@@ -155,7 +153,7 @@ export class Unsharding {
     const counts = store.stats().databases;
     if (databasesIn(databases).every((it) => counts[it]?.keys === 0)) return vote(true);
     for (let cursor = 0n; hasTime(); ) {
-      const page = yield* readWalkPage(requestLocal, { databases }, OFFERS, cursor);
+      const page = yield* readWalkPage(sendLocal, { databases }, OFFERS, cursor);
       for (const offer = new RequestReader(page.frame); offer.next(); )
         if (hasValue(offer)) return vote(false);
       cursor = page.cursor;

@@ -20,7 +20,7 @@ import { attempt, interrupt, runTask, type Task } from '../../base/task.js';
 import { selectsNothing } from '../../pipeline/walk.js';
 import { ownershipKey } from '../../topology/change.js';
 import type { Topology } from '../../topology/topology.js';
-import { RPC_TOPICS, type Rpc } from '../transport/rpc.js';
+import { RPC_TOPICS } from '../transport/rpc.js';
 import { Checkpoints, type CheckpointsDeps } from './checkpoints.js';
 import { CommitRepair } from './commitRepair.js';
 import { Forgetting, type ForgettingDeps } from './forgetting.js';
@@ -141,6 +141,7 @@ export class RepairScheduler {
     this.recoveryGate = new RecoveryGate({ ...deps, record, repairAll });
     this.#onLivenessChange();
     view.onLiveness(() => this.#onLivenessChange());
+    this.#serveRequests();
   }
 
   /**
@@ -165,9 +166,8 @@ export class RepairScheduler {
       this.#scheduleWithin(id, DELAY_MS + this.#deps.random.below(withinMs));
   }
 
-  /** Starts sending and serving repair requests over this transport. */
-  serve(links: Rpc): void {
-    const { view, progress, isEmpty, clearVersions } = this.#deps;
+  #serveRequests(): void {
+    const { rpc, view, progress, isEmpty, clearVersions } = this.#deps;
     const deps: RepairHandlerDeps = {
       ...this.#deps,
       trees: this.#trees,
@@ -181,8 +181,7 @@ export class RepairScheduler {
       // The writes of a demoted node, its clears included, must not spread.
       clearVersions: () => (view.mayHaveDiverged ? NO_CLEARS : clearVersions()),
     };
-    this.client.links = links;
-    links.serve(RPC_TOPICS.replication, (from, body, reply) => {
+    rpc.serve(RPC_TOPICS.replication, (from, body, reply) => {
       const request = decodeRepairRequest(body);
       if (request !== undefined && !this.#stopped)
         reply(encodeRepairResponse(request.kind, handleRepairRequest(deps, from, request)));
@@ -260,7 +259,7 @@ export class RepairScheduler {
     this.catchUpGate.tick(nowMs);
     this.operations.progress.forgetEnded();
     this.#trees.expire(nowMs);
-    if (this.client.links === undefined || this.#stopped || this.#deps.isReadOnly()) return;
+    if (this.#stopped || this.#deps.isReadOnly()) return;
     if (!this.#running) this.#startNext(nowMs);
     this.#checkpoints.tick(nowMs);
   }

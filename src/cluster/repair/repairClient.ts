@@ -27,6 +27,7 @@ import type { RepairStats } from './repairStats.js';
 export interface RepairClientDeps
   extends Pick<NodeContext, 'clock' | 'timers' | 'view' | 'progress'> {
   readonly stats: RepairStats;
+  readonly rpc: Rpc;
   /** The main thread's forwarder. */
   readonly forwarder: () => Pick<Forwarder, 'request' | 'requestBatch'> | undefined;
   /** Returns the member if its replication link is up. */
@@ -40,8 +41,6 @@ const REQUEST_TIMEOUT_MS = 5_000;
 /** Sends requests to peers. Each calls back exactly once, asynchronously. */
 export class RepairClient {
   readonly #deps: RepairClientDeps;
-  /** Undefined until gossip has started. */
-  links: Rpc | undefined;
 
   constructor(deps: RepairClientDeps) {
     this.#deps = deps;
@@ -88,12 +87,10 @@ export class RepairClient {
     id: string,
     request: RepairRequest & { kind: Kind },
   ): Task<RepairResponse<Kind> | undefined> {
-    const { links } = this;
-    const { timers, stats } = this.#deps;
+    const { rpc, stats } = this.#deps;
     const body = encodeRepairRequest(request);
     const response = yield* suspend<Uint8Array | undefined>((resume) => {
-      if (links === undefined) timers.soon(() => resume(undefined));
-      else links.request(id, RPC_TOPICS.replication, body, TIMEOUT_MS, resume);
+      rpc.request(id, RPC_TOPICS.replication, body, TIMEOUT_MS, resume);
     });
     if ('cutoffMs' in request) stats.digestBytes += body.length + (response?.length ?? 0);
     return response && decodeRepairResponse<Kind>(request.kind, response);

@@ -25,6 +25,12 @@ import type { Sender } from './sender.js';
 import { SentRecords } from './sentRecords.js';
 import { TicketOrder } from './ticketOrder.js';
 
+/** Replicates the durable databases within this cluster. */
+export interface DurableProgress {
+  readonly databases: number;
+  deliveredRound(id: string): number;
+}
+
 export interface FanOutDeps extends Pick<NodeContext, 'clock' | 'view' | 'progress'> {
   /** Ordered by lane, then by arena. */
   readonly feeds: readonly FeedReader[];
@@ -34,6 +40,7 @@ export interface FanOutDeps extends Pick<NodeContext, 'clock' | 'view' | 'progre
   readonly peers: ReadonlyMap<string, { readonly sender: Sender; readonly row: number }>;
   /** Also receives each local write, but no clear. Absent without remote clusters. */
   readonly remotes?: { put(feed: FeedReader, nowMs: number): void } | undefined;
+  readonly durable?: () => DurableProgress | undefined;
 }
 
 /** Positions wrap at 2^32, so a lag must stay below 2^31. A feed's ring may take half of that. */
@@ -57,8 +64,6 @@ class Route implements BatchSink {
 }
 
 export class FanOut {
-  /** Replicates the durable databases within this cluster, once there are any. */
-  durable: { readonly databases: number; deliveredRound(id: string): number } | undefined;
   readonly #deps: FanOutDeps;
   readonly #routes: OwnerRoutes<Route>;
   readonly #sent: SentRecords;
@@ -189,7 +194,7 @@ export class FanOut {
     const { progress } = this.#deps;
     const round = Math.min(
       this.#completedRound,
-      this.durable?.deliveredRound(id) ?? Number.POSITIVE_INFINITY,
+      this.#deps.durable?.()?.deliveredRound(id) ?? Number.POSITIVE_INFINITY,
     );
     if (progress.peers.ackedRound(row) >= round) return;
     const generation = progress.peers.generation(row);
@@ -228,7 +233,7 @@ export class FanOut {
     // In these cases, `#dispatch` has to see every record.
     if (remotes !== undefined || view.mayHaveDiverged || !this.#routes.areBySlot) return;
     sorter.sort(feed, maxBytes, {
-      skipped: this.durable?.databases ?? 0,
+      skipped: this.#deps.durable?.()?.databases ?? 0,
       unsharded: view.unsharded,
       tombstoneExpiryMs: this.#nowMs + TOMBSTONE_GRACE_MS,
     });
@@ -250,7 +255,7 @@ export class FanOut {
   }
 
   #isDurable({ memory, keyAt, valueAt }: FeedReader): boolean {
-    const durable = this.durable?.databases ?? 0;
+    const durable = this.#deps.durable?.()?.databases ?? 0;
     return durable !== 0 && isInMask(durable, databaseOf(memory, keyAt, valueAt));
   }
 

@@ -27,7 +27,7 @@ export interface PeerStateDeps
   readonly topologyVersion: () => number;
   /** Defaults to WebSocket links. */
   readonly makeLink?: LinkFactory;
-  readonly limits?: OutboxLimits;
+  readonly limits: OutboxLimits;
   readonly clocks: ClockMonitor;
   readonly failover: ReplicationFailover;
   readonly repairs: RepairTrigger;
@@ -69,7 +69,7 @@ export class PeerState extends MemberStream {
   #lastUpMs: number;
 
   constructor(deps: PeerStateDeps, member: Member, row: number) {
-    const { view, progress, log, failover, topologyVersion, limits = OUTBOX_LIMITS } = deps;
+    const { view, progress, log, failover, topologyVersion, limits } = deps;
     const { id } = member;
     super(deps, member, {
       ackTimeoutMs: ACK_TIMEOUT_MS,

@@ -3,16 +3,20 @@
 import { once } from 'node:events';
 import { Worker } from 'node:worker_threads';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { ignore } from '../../../src/base/ignore.js';
 import { seededRandom } from '../../../src/base/random.js';
+import { DataPlane } from '../../../src/cluster/dataPlane.js';
 import type { RemoteClusters } from '../../../src/cluster/remote/remoteClusters.js';
+import { ClusterClear } from '../../../src/cluster/repair/clusterClear.js';
 import { decodeRepairRequest } from '../../../src/cluster/repair/repairMessage.js';
-import { Replicator } from '../../../src/cluster/replicator.js';
+import { OUTBOX_LIMITS } from '../../../src/cluster/replication/peerState.js';
 import { applyClockChecks } from '../../../src/cluster/requests/clockChecks.js';
 import { ReplicationProgress } from '../../../src/cluster/shared/replicationProgress.js';
 import { Forwarder, type ForwarderDeps } from '../../../src/cluster/transport/forwarder.js';
 import { NO_CREDENTIALS } from '../../../src/cluster/transport/peerCredentials.js';
 import type { Link, PeerLinkDeps } from '../../../src/cluster/transport/peerLink.js';
 import { PositionTable } from '../../../src/persistence/wal/positionTable.js';
+import type { Pipeline } from '../../../src/pipeline/pipeline.js';
 import type { Session } from '../../../src/pipeline/sessions/session.js';
 import { RequestReader } from '../../../src/protocol/requestReader.js';
 import { responseMessage } from '../../../src/protocol/response.js';
@@ -25,6 +29,7 @@ import { ManualTimers } from '../../support/manualTimers.js';
 import { RecordingSession } from '../../support/pipelineHarness.js';
 import { MIB, Rig } from '../../support/rig.js';
 import { simulateWakeups } from '../../support/simulatedWakeups.js';
+import { WORKING_LINKS } from '../../support/workingLinks.js';
 import { firstTopology, member } from './support/clusters.js';
 
 const QUIET = { trace() {}, debug() {}, info() {}, warn() {}, error() {}, fatal() {} };
@@ -108,8 +113,24 @@ function open(
   const { makeLink, sent, drop } = recordingLinks(timers, behindMs);
   const shared = { clock: timers, timers, random: seededRandom(1), credentials: NO_CREDENTIALS };
   const { forwarder, expected } = idleForwarder(shared);
-  const replicator = new Replicator({
+  /** The peers that have been asked to repair from this node. */
+  const asked: string[] = [];
+  const data = new DataPlane({
     ...shared,
+    rpc: {
+      serve: ignore,
+      request: (id, _topic, body) => {
+        if (decodeRepairRequest(body)?.kind === 'repair') asked.push(id);
+      },
+    },
+    links: WORKING_LINKS,
+    clusterClear: new ClusterClear({ ...shared, store: rig.store, lane: rig.lane, log: QUIET }),
+    isEmpty: true,
+    limits: OUTBOX_LIMITS,
+    hintMemoryBytes: 64 * MIB,
+    propose: ignore,
+    migrationRate: () => MIB,
+    onHousekeeping: ignore,
     store: rig.store,
     lane: rig.lane,
     view,
@@ -117,10 +138,9 @@ function open(
     positions: new PositionTable(),
     log: QUIET,
     topologyVersion: () => 1,
-    minThreadGeneration: () => view.generation,
     forwarder: () => forwarder,
     sendLocal: () => {},
-    pipeline: () => expect.fail('unexpected use of the pipeline'),
+    pipeline: {} as Pipeline,
     callLocalFrame: () => () => {},
     createRemotes: remotes && (() => remotes),
     makeLink,
@@ -137,7 +157,8 @@ function open(
   return {
     timers,
     view,
-    replicator,
+    data,
+    asked,
     progress,
     expected,
     write,
@@ -149,7 +170,7 @@ function open(
 }
 
 test('expects the new instance id of a peer that was readmitted', () => {
-  const { timers, view, replicator, expected } = open();
+  const { timers, view, data, expected } = open();
   const [before, now] = ['1'.repeat(16), '2'.repeat(16)];
   view.setTopology(firstTopology([member('a'), member('b', { instanceId: before })]));
   timers.advance(3_000);
@@ -160,33 +181,26 @@ test('expects the new instance id of a peer that was readmitted', () => {
   });
   timers.advance(3_000);
   expect(expected()).toEqual([now]);
-  replicator.stop();
+  data.stop();
 });
 
 test('with a remote cluster, a node that awaits its topology is still rejoining', () => {
   const remotes = { tick() {}, stop() {} } as unknown as RemoteClusters;
-  const { timers, replicator, progress } = open(undefined, 'simulated', remotes);
+  const { timers, data, progress } = open(undefined, 'simulated', remotes);
   timers.advance(5_000);
   expect(progress.replicaState.awaitsFirstRepair).toBe(true);
-  replicator.stop();
+  data.stop();
 });
 
 test('asks peers to repair after writes arrive under an older topology', () => {
-  const { timers, view, replicator, progress } = open();
+  const { timers, view, data, progress, asked } = open();
   view.setTopology(firstTopology([member('a'), member('b')]));
-  const asked: string[] = [];
-  replicator.repairs.serve({
-    serve: () => {},
-    request: (id, _topic, body) => {
-      if (decodeRepairRequest(body)?.kind === 'repair') asked.push(id);
-    },
-  });
   timers.advance(100);
   expect(asked).toEqual([]);
   progress.wakeups.markLateWrites();
   timers.advance(100);
   expect(asked).toEqual(['b']);
-  replicator.stop();
+  data.stop();
 });
 
 /** With primaries, the fence gets a response like every other request in the frame. */
@@ -197,25 +211,25 @@ const PRIMARY_REPLICA: Topology = {
 
 describe('while a peer keeps rejecting the newest writes as future timestamps', () => {
   test('older writes are still delivered', () => {
-    const { view, replicator, write } = open(MAX_SKEW_MS + 100);
+    const { view, data, write } = open(MAX_SKEW_MS + 100);
     view.setTopology(PRIMARY_REPLICA);
     for (let n = 0; n < 100; n++) {
       write(`key ${n}`, 50);
-      expect(replicator.lags()[0]?.ageMs).toBeLessThan(1_500);
+      expect(data.replicator.lags()[0]?.ageMs).toBeLessThan(1_500);
     }
-    replicator.stop();
+    data.stop();
   });
 
   test('the writes that a successor waits for are eventually delivered', () => {
-    const { view, replicator, write } = open(MAX_SKEW_MS + 100);
+    const { view, data, write } = open(MAX_SKEW_MS + 100);
     view.setTopology(PRIMARY_REPLICA);
     write('before', 50);
     let polls = 0;
-    for (; polls < 100 && !replicator.failover.hasDelivered('b', 1); polls++)
+    for (; polls < 100 && !data.replicator.failover.hasDelivered('b', 1); polls++)
       write(`key ${polls}`, 50);
     expect(polls).toBeGreaterThan(2);
     expect(polls).toBeLessThan(60);
-    replicator.stop();
+    data.stop();
   });
 });
 
@@ -223,7 +237,7 @@ describe('an idle replicator', () => {
   /** A node that has caught up with its peer and has had nothing to do for a second. */
   function openIdle(wakeups?: 'real') {
     const node = open(0, wakeups);
-    onTestFinished(() => node.replicator.stop());
+    onTestFinished(() => node.data.stop());
     node.view.setTopology(firstTopology([...'abc'].map((id) => member(id))));
     node.progress.replicaState.setCatchingUp(false);
     node.timers.runUntilIdle();
@@ -232,8 +246,8 @@ describe('an idle replicator', () => {
   }
 
   test('ticks twice a second, without taking that for a process pause', () => {
-    const { timers, replicator, progress } = openIdle();
-    const housekeeping = vi.spyOn(replicator.repairs, 'tick');
+    const { timers, data, progress } = openIdle();
+    const housekeeping = vi.spyOn(data.repairs, 'tick');
     timers.advance(10_000);
     expect(housekeeping).toHaveBeenCalledTimes(20);
     expect(progress.replicaState.mayBeStale).toBe(false);
@@ -258,9 +272,9 @@ describe('an idle replicator', () => {
   });
 
   test('sleeps while a thread sends its own writes, which peers confirm every 20 ms', () => {
-    const { timers, replicator, progress, view, rig, sent } = openIdle();
+    const { timers, data, progress, view, rig, sent } = openIdle();
     const [feed] = rig.store.openFeeds(0, 'peers');
-    const housekeeping = vi.spyOn(replicator.repairs, 'tick');
+    const housekeeping = vi.spyOn(data.repairs, 'tick');
     sent.length = 0;
     progress.wakeups.requestTick();
     for (let ms = 0; ms < 2000; ms++) {
@@ -274,20 +288,20 @@ describe('an idle replicator', () => {
   });
 
   test('spaces out its housekeeping under writes', () => {
-    const { replicator, write } = openIdle();
-    const housekeeping = vi.spyOn(replicator.repairs, 'tick');
+    const { data, write } = openIdle();
+    const housekeeping = vi.spyOn(data.repairs, 'tick');
     for (let n = 0; n < 100; n++) write('key', 1);
     expect(housekeeping).toHaveBeenCalledTimes(100 / 50);
   });
 
   test('does not sleep on a write that was published during its last tick', () => {
-    const { timers, replicator, progress, rig, write, leave, sent } = openIdle();
+    const { timers, data, progress, rig, write, leave, sent } = openIdle();
     write('first', 5);
     progress.wakeups.requestTick();
     timers.runUntilIdle();
     sent.length = 0;
     // This runs after the pump and before the sleep flag is set, so the writer sends no wake-up.
-    vi.spyOn(replicator.cleanup, 'tick').mockImplementationOnce(() => {
+    vi.spyOn(data.cleanup, 'tick').mockImplementationOnce(() => {
       rig.set('late', 'v');
       leave();
     });
@@ -296,8 +310,8 @@ describe('an idle replicator', () => {
   });
 
   test('only pumps when a pending write wakes it, and notifies waiting threads once', () => {
-    const { timers, replicator, progress, rig, sent } = openIdle();
-    const housekeeping = vi.spyOn(replicator.repairs, 'tick');
+    const { timers, data, progress, rig, sent } = openIdle();
+    const housekeeping = vi.spyOn(data.repairs, 'tick');
     const changeCount = progress.wakeups.changed.value;
     rig.set('key', 'v');
     progress.wakeups.wakeReplicator();

@@ -49,12 +49,6 @@ class Node {
     view.identify(id, member(id).instanceId);
     for (const peer of 'abcde')
       progress.peers.setConnected(progress.peers.allocateRow(peer) ?? 0, true);
-    const handover = new MasterHandover({
-      ...shared,
-      minThreadGeneration: () => Math.min(view.generation, this.stuckAt),
-      catchUpGate: { onMissedWritesOf() {} },
-      hasDelivered: () => this.delivers,
-    });
     const lease = new MasterLease({
       ...shared,
       config: { failureTimeoutMs: 2_000, onLostMajority },
@@ -63,6 +57,14 @@ class Node {
         this.leaseEndMs = endMs;
       },
       onChange: () => handover.refresh(),
+    });
+    const handover: MasterHandover = new MasterHandover({
+      ...shared,
+      minThreadGeneration: () => Math.min(view.generation, this.stuckAt),
+      catchUpGate: { onMissedWritesOf() {} },
+      hasDelivered: () => this.delivers,
+      lease,
+      ownDataWait: () => this.failover.ownDataWait(),
     });
     this.failover = new Failover({
       ...shared,
@@ -81,7 +83,6 @@ class Node {
     this.handover = handover;
     this.lease = lease;
     view.setTopology(cluster.topology);
-    handover.start({ rpc, lease, ownDataWait: () => this.failover.ownDataWait() });
   }
 
   /** Whether it would route an edit to itself, and its store would take it. */

@@ -92,8 +92,8 @@ class Fixture {
       lostWrites: { untilMs: () => 0, peersSince: () => [] },
       store: this.a.rig.store,
       connected: (id) => (id === 'b' ? peer : undefined),
+      rpc: this.#links(),
     });
-    this.repairs.serve(this.#links());
     this.repairs.setPeers(new Set(['b']));
   }
 
