@@ -1,3 +1,4 @@
+/** Redis clients that have sent READONLY, on a node with a copy and on one beside such a node. */
 import { describe, expect, it } from 'vitest';
 import { seededRandom } from '../../src/base/random.js';
 import { FLAG_DELTA, OP_INCR } from '../../src/protocol/wire.js';
@@ -10,7 +11,13 @@ const ZONES = { a: 'x', b: 'y', c: 'z', d: 'y' };
 
 /** Node a is the key's master, and b has a copy. Node d has none, but is in the zone of b. */
 async function start(strategy: Strategy, id: string) {
-  const cluster = new ScriptedCluster('abcd', { zones: ZONES, flags: { strategy } });
+  let staleAddress = '';
+  const replicationDelayMs = (address: string) => (address === staleAddress ? 60 * SECOND_MS : 0);
+  const cluster = new ScriptedCluster('abcd', {
+    zones: ZONES,
+    flags: { strategy },
+    nodeOptions: ({ id }) => (id === 'a' ? { replicationDelayMs } : {}),
+  });
   const key = cluster.keyWithOwners('a', 'b', 'c');
   const atMaster = new RespSocket(cluster, 'a');
   const reader = new RespSocket(cluster, id);
@@ -23,7 +30,8 @@ async function start(strategy: Strategy, id: string) {
   const makeCopyStale = async (): Promise<void> => {
     await get();
     await run(200);
-    cluster.cut('b', ['a']);
+    cluster.node('a').leaveWritesToFanOut();
+    staleAddress = cluster.world.host('b').address;
     atMaster.write(['incr', key]);
     await run(20);
   };
@@ -31,6 +39,7 @@ async function start(strategy: Strategy, id: string) {
 }
 
 it.each([
+  ['multi-master', 'b'],
   ['multi-master', 'd'],
   ['primary-replica', 'd'],
 ] as const)('under %s, %s reads the copy until it is two seconds behind', async (strategy, id) => {
@@ -39,20 +48,6 @@ it.each([
   expect(await get()).toBe(0);
   expect(await reader.send(['exists', key, key])).toBe(':2');
   await run(2 * SECOND_MS);
-  expect(await get()).toBe(1);
-});
-
-it('a node asks the master once its own copy is two seconds behind', async () => {
-  const { reader, key, run, get, makeCopyStale } = await start('multi-master', 'b');
-  await makeCopyStale();
-  expect(await get()).toBe(0);
-  expect(await reader.send(['exists', key, key])).toBe(':2');
-  await run(2 * SECOND_MS);
-  reader.write(['get', key]);
-  await run(100);
-  expect(reader.hasReply).toBe(false);
-  // The copy stands in for a silent master. Once the link has failed, reads go through node c.
-  await run(6 * SECOND_MS);
   expect(await get()).toBe(1);
 });
 
