@@ -1,7 +1,7 @@
 /**
  * The parts of a node that keep its keys the same as those of the other owners: replication,
  * repair, the cleanup after a migration, durable databases and remote clusters. This class builds
- * them, tells them of each topology in order, and runs their housekeeping on the replicator's ticks.
+ * them, tells them of each topology in order, and runs their housekeeping on each tick.
  */
 
 import { FEATURES } from '../base/clusterVersion.js';
