@@ -33,6 +33,7 @@ import {
   type LeaseRequest,
   replaceByLease,
   tryLease,
+  waitForHolder,
 } from './leases.js';
 import { type Loader, LoaderRun } from './loadContext.js';
 import type { MissPredictor } from './missPredictor.js';
@@ -93,7 +94,17 @@ export type Outcome = ({ readonly value: Encoded | undefined } | { readonly erro
   readonly run?: LoaderRun;
 };
 
+/** Is told how an attempt goes. */
+export interface AttemptListener {
+  /** The running load cannot be stored any more. `lastCall` is like that of an outcome. */
+  onVoid(lastCall: number): void;
+  /** Called once, and never before `start` has returned. */
+  onOutcome(outcome: Outcome): void;
+}
+
 type Entry = Meta<TaggedEntry>;
+/** The write of a loaded value, if there is one. It is a promise only if it needs tokens. */
+type Write = Request | undefined | Promise<Request | undefined>;
 
 /** A suffix keeps the companion key under the prefixes that the client's roles allow. */
 const REFRESH_SUFFIX = ':orlop-refresh';
@@ -117,7 +128,7 @@ export class CacheAside {
   readonly #key: Key;
   readonly #policy: LoadPolicy;
   readonly #load: Load;
-  readonly #onVoid: () => void;
+  readonly #listener: AttemptListener;
   /** The latest call when the loader began, or until then when the attempt began. */
   #lastCall: number;
   /** The tags of the entry that is being replaced. The loader is likely to add them again. */
@@ -125,42 +136,74 @@ export class CacheAside {
   /** The request for the lease that was sent along with the first read, until it is used. */
   #earlyLease: Promise<LeaseResult<Entry>> | undefined;
 
-  /** `onVoid` is called if the running load cannot be stored any more. */
-  constructor(deps: CacheAsideDeps, load: Load, onVoid: (lastCall: number) => void) {
+  constructor(deps: CacheAsideDeps, load: Load, listener: AttemptListener) {
     this.#deps = deps;
     this.#key = load.key;
     this.#policy = load.policy;
     this.#load = load;
     this.#lastCall = deps.lastCall();
-    this.#onVoid = () => onVoid(this.#lastCall);
+    this.#listener = listener;
   }
 
-  /** Never rejects. */
-  async run(): Promise<Outcome> {
-    const lastCall = this.#lastCall;
-    let isRefreshing = false;
+  /** The least `lastCall` of its outcome. */
+  get lastCall(): number {
+    return this.#lastCall;
+  }
+
+  get #onVoid(): () => void {
+    return () => this.#listener.onVoid(this.#lastCall);
+  }
+
+  /** It is no async function, so that a hit needs no promise besides that of its read. */
+  start(): void {
+    let reading: Promise<Entry | undefined>;
     try {
-      const reading = this.#get(this.#policy.call);
+      reading = this.#lookUp(this.#policy.call);
       this.#leaseEarly();
-      const found = await reading;
-      if (found !== undefined && found.response === undefined) return await this.#loadMissing();
-      this.#discardEarlyLease();
-      const entry = found?.response;
-      if (entry === undefined) return await this.#runLoader();
-      this.#deps.misses.recordHit();
-      const { staleMs, revalidateMs } = this.#policy;
-      const staleForMs = staleMs - (entry.ttlMs ?? Number.POSITIVE_INFINITY);
-      this.found = staleForMs > 0 ? 'stale' : 'hit';
-      if (staleForMs > revalidateMs) return await this.#refreshOrKeep(entry.version);
-      isRefreshing = staleForMs > 0;
-      if (isRefreshing) void this.#refreshInBackground(entry.version);
-      return { value: entry.value, lastCall, isHit: true };
     } catch (error) {
-      this.#discardEarlyLease();
-      return { error, lastCall: this.#lastCall };
-    } finally {
-      if (!isRefreshing) this.#load.onNoLoad?.();
+      void Promise.resolve().then(() => this.#fail(error));
+      return;
     }
+    reading.then(
+      (entry) => (entry === undefined ? this.#endWith(this.#loadMissing()) : this.#onFound(entry)),
+      (error) => {
+        this.#discardEarlyLease();
+        if (isRefusal(error)) this.#fail(error);
+        else this.#endWith(this.#runLoader());
+      },
+    );
+  }
+
+  #onFound({ value, version, ttlMs }: Entry): void {
+    this.#discardEarlyLease();
+    this.#deps.misses.recordHit();
+    const { staleMs, revalidateMs } = this.#policy;
+    const staleForMs = staleMs - (ttlMs ?? Number.POSITIVE_INFINITY);
+    this.found = staleForMs > 0 ? 'stale' : 'hit';
+    const hit = { value, lastCall: this.#lastCall, isHit: true };
+    if (staleForMs > revalidateMs) this.#endWith(this.#refreshOrKeep(version));
+    else if (staleForMs <= 0) this.#end(hit);
+    else {
+      void this.#refreshInBackground(version);
+      this.#listener.onOutcome(hit);
+    }
+  }
+
+  #endWith(outcome: Promise<Outcome>): void {
+    outcome.then(
+      (it) => this.#end(it),
+      (error) => this.#fail(error),
+    );
+  }
+
+  #fail(error: unknown): void {
+    this.#discardEarlyLease();
+    this.#end({ error, lastCall: this.#lastCall });
+  }
+
+  #end(outcome: Outcome): void {
+    this.#load.onNoLoad?.();
+    this.#listener.onOutcome(outcome);
   }
 
   #leaseEarly(): void {
@@ -182,15 +225,17 @@ export class CacheAside {
     return { key: this.#key, leaseMs, call, read: entryOf, replaces, onWait: this.#load.onNoLoad };
   }
 
-  /** By default from a node: a near cache may not know of another client's refresh yet. */
-  #get(
-    call: CallOptions = { ...this.#policy.call, nearCache: false },
-  ): Promise<{ response: Entry | undefined } | undefined> {
+  #lookUp(call: CallOptions): Promise<Entry | undefined> {
     const deps = this.#deps;
-    return ignoreOutage(
+    return (
       deps.tags?.lookUp(this.#key, this.#policy.tags, call) ??
-        deps.submit(getRequest(this.#key, true), readEntry, call),
+      deps.submit(getRequest(this.#key, true), readEntry, call)
     );
+  }
+
+  /** Reads from a node, because a near cache may not know of another client's refresh yet. */
+  #get(): Promise<{ response: Entry | undefined } | undefined> {
+    return ignoreOutage(this.#lookUp({ ...this.#policy.call, nearCache: false }));
   }
 
   /** A value that cannot be encoded fails the load, whether or not it would have been stored. */
@@ -229,12 +274,13 @@ export class CacheAside {
     let replaces: bigint | undefined;
     for (let replaced = 0; replaced <= MAX_REPLACED; replaced++) {
       const lease = this.#lease(replaces);
-      // An early request may have passed a delete that the read has waited for.
-      const early = this.#earlyLease?.then((it) =>
-        it.kind === 'value' ? tryLease(this.#deps, lease) : it,
-      );
+      const early = this.#earlyLease;
       this.#earlyLease = undefined;
-      const result = await awaitLease(this.#deps, lease, undefined, early);
+      let result = early && (await early);
+      // An early request may have passed a delete that the read has waited for.
+      if (result === undefined || result.kind === 'value')
+        result = await tryLease(this.#deps, lease);
+      if (result.kind === 'held') result = await waitForHolder(this.#deps, lease, result);
       if (result.kind !== 'value') return result;
       const { tags } = result.entry.value;
       const hasAllTags = this.#policy.tags.every((tag) => tags.has(tag));
@@ -249,11 +295,15 @@ export class CacheAside {
     return tags.size === 0 || (await this.#deps.tags?.isCurrent(tags, this.#policy.call)) === true;
   }
 
+  get #needsTokens(): boolean {
+    return this.#policy.tags.length + this.#formerTags.size > 0;
+  }
+
   /** Reads the tag tokens. Call it before the loader, so that a later invalidation counts. */
   async #snapshot(held: HeldLease | undefined): Promise<TagSnapshot | undefined> {
     const { tags, call } = this.#policy;
     const store = this.#deps.tags;
-    if (store === undefined || tags.length + this.#formerTags.size === 0) return NO_TAGS;
+    if (store === undefined || !this.#needsTokens) return NO_TAGS;
     const all = [...new Set([...tags, ...this.#formerTags.keys()])];
     const tokens = (await ignoreOutage(store.snapshotBeforeLoad(all, call)))?.response;
     if (tokens === undefined) return undefined;
@@ -269,19 +319,26 @@ export class CacheAside {
 
   async #loadMissing(): Promise<Outcome> {
     const lastCall = this.#deps.lastCall();
-    const result = (await ignoreOutage(this.#awaitValidOrLease()))?.response;
+    let result: LeaseResult<Entry> | undefined;
+    try {
+      result = await this.#awaitValidOrLease();
+    } catch (error) {
+      rethrowRefusal(error);
+    }
     if (result?.kind === 'value') return { value: result.entry.value, lastCall };
     if (result?.kind !== 'granted') return this.#runLoader();
     this.#deps.misses.recordLoad();
     const held = new HeldLease(this.#deps, this.#lease(), result.version, this.#onVoid);
-    let write: Promise<Request | undefined> | undefined;
+    let write: Write;
     try {
-      const tags = await this.#snapshot(held);
+      const tags = this.#needsTokens ? await this.#snapshot(held) : NO_TAGS;
       const outcome = await this.#runLoader();
       if (tags !== undefined) write = this.#setRequest(outcome, tags);
       return outcome;
     } finally {
-      await this.#awaitWrite(Promise.resolve(write).then((set) => held.end(set)));
+      const ending =
+        write instanceof Promise ? write.then((set) => held.end(set)) : held.end(write);
+      await this.#awaitWrite(ending);
     }
   }
 
@@ -290,7 +347,7 @@ export class CacheAside {
     return this.#settlesWithin(write, STORE_WAIT_MS, (error) => this.#report(error));
   }
 
-  #report(error: unknown): void {
+  #report(error: unknown): undefined {
     this.#deps.onStoreFailed(this.#key, error as OrlopError);
   }
 
@@ -314,13 +371,9 @@ export class CacheAside {
 
   /**
    * The write of a loaded value, if it is to be stored. `known` are the tokens from before the
-   * load. Never rejects.
+   * load. Never throws or rejects.
    */
-  async #setRequest(
-    outcome: Outcome,
-    known: TagSnapshot,
-    ifVersion?: bigint,
-  ): Promise<Request | undefined> {
+  #setRequest(outcome: Outcome, known: TagSnapshot, ifVersion?: bigint): Write {
     if ('error' in outcome) return undefined;
     const { value, run } = outcome;
     if (value === undefined || run === undefined || run.isSkipped) return undefined;
@@ -329,12 +382,12 @@ export class CacheAside {
       const packed =
         typeof value === 'string' ? value : new PackedValue(value.value, value.encoding);
       const set = setRequest(this.#key, packed, { ttl, expiresAt, ifVersion });
-      return run.tags?.length
-        ? withTags(set, await this.#snapshotOfRun(run.tags, run, known))
-        : set;
+      if (!run.tags?.length) return set;
+      return this.#snapshotOfRun(run.tags, run, known)
+        .then((tokens) => withTags(set, tokens))
+        .catch((error) => this.#report(error));
     } catch (error) {
-      this.#report(error);
-      return undefined;
+      return this.#report(error);
     }
   }
 
@@ -422,7 +475,8 @@ export class CacheAside {
       const outcome = await this.#runLoader();
       if ('value' in outcome) {
         const remove = delRequest(this.#key, { ifVersion: version });
-        write = this.#setRequest(outcome, tags, version).then((set) => set ?? remove);
+        const prepared = this.#setRequest(outcome, tags, version);
+        write = Promise.resolve(prepared).then((set) => set ?? remove);
       } else if (retryMs > 0) failureMark = setRequest(lease.key, '', { ttl: retryMs });
       return outcome;
     } finally {
@@ -485,7 +539,10 @@ function ignoreOutage<T>(call: Promise<T>): Promise<{ response: T } | undefined>
 
 const asResponse = <T>(response: T): { response: T } => ({ response });
 
+const isRefusal = (error: unknown): boolean =>
+  error instanceof OrlopError && REFUSALS.has(error.code);
+
 function rethrowRefusal(error: unknown): undefined {
-  if (error instanceof OrlopError && REFUSALS.has(error.code)) throw error;
+  if (isRefusal(error)) throw error;
   return undefined;
 }

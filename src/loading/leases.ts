@@ -178,24 +178,23 @@ class WaitDeadline {
 
 /**
  * Asks until there is a value or the lease is granted. `held`: `MAX_HOLDERS` stored no value, or
- * the monotonic time `deadlineMs` has passed. `first` is the result of the first request.
+ * the monotonic time `deadlineMs` has passed.
  */
-export function awaitLease<T>(
+export async function awaitLease<T>(
   deps: LeaseDeps,
   lease: LeaseRequest<T>,
-  deadlineMs = Number.POSITIVE_INFINITY,
-  first = tryLease(deps, lease),
+  deadlineMs?: number,
 ): Promise<LeaseResult<T>> {
-  return first.then((result) =>
-    result.kind === 'held' ? waitForHolder(deps, lease, deadlineMs, result) : result,
-  );
+  const result = await tryLease(deps, lease);
+  return result.kind === 'held' ? waitForHolder(deps, lease, result, deadlineMs) : result;
 }
 
-async function waitForHolder<T>(
+/** The rest of `awaitLease`, after the `first` request has found the lease held. */
+export async function waitForHolder<T>(
   deps: LeaseDeps,
   lease: LeaseRequest<T>,
-  deadlineMs: number,
   first: LeaseResult<T> & { readonly version: bigint; readonly remainingMs: number },
+  deadlineMs = Number.POSITIVE_INFINITY,
 ): Promise<LeaseResult<T>> {
   let held = first;
   const holders = new Set([first.version]);

@@ -45,8 +45,11 @@ const idOf = (key: unknown): string => (key instanceof Uint8Array ? mapKeyOf(key
 function valuesById(values: unknown): Map<string, unknown> {
   const type = Object.prototype.toString.call(values);
   if (type === '[object Object]') return new Map(Object.entries(values as object));
-  if (type === '[object Map]')
-    return new Map(Array.from(values as Map<unknown, unknown>, ([key, it]) => [idOf(key), it]));
+  if (type === '[object Map]') {
+    const byId = new Map<string, unknown>();
+    for (const [key, value] of values as Map<unknown, unknown>) byId.set(idOf(key), value);
+    return byId;
+  }
   throw new InvalidArgumentError(
     'the loader must return a Map or an object with the values by key, ' +
       'such as new Map(rows.map((row) => [row.id, row]))',

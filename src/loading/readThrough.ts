@@ -12,6 +12,7 @@
 
 import { untilAborted } from '../base/abort.js';
 import { ChurnMap } from '../base/churnMap.js';
+import { ignore } from '../base/ignore.js';
 import { withResolvers } from '../base/promises.js';
 import type { Key } from '../protocol/apiTypes.js';
 import { signalOf, toArray } from '../protocol/arguments.js';
@@ -19,8 +20,14 @@ import type { Codec } from '../protocol/codec.js';
 import { InvalidArgumentError } from '../protocol/errors.js';
 import { mapKeyOf } from '../protocol/mapKey.js';
 import { checkKey } from '../protocol/requestBuilders.js';
-import { CacheAside, type CacheAsideDeps, type Load, type Outcome } from './cacheAside.js';
-import type { Found } from './counters.js';
+import {
+  type AttemptListener,
+  CacheAside,
+  type CacheAsideDeps,
+  type Load,
+  type Outcome,
+} from './cacheAside.js';
+import type { Counters, Found } from './counters.js';
 import { type BatchLoader, LoadBatch } from './loadBatch.js';
 import { type Loader, throwNoTags } from './loadContext.js';
 import { MissPredictor } from './missPredictor.js';
@@ -29,12 +36,102 @@ import { type GetOrSetOptions, type LoadPolicy, loadPolicyOf } from './options.j
 /** Each key has requests of its own, and with a few tags these must fit the call queue. */
 const MAX_BATCH_KEYS = 10_000;
 
+/** The call of `getOrSet` for one key. Neither it nor a flight is a literal (see `newRequest`). */
+class Caller implements Load {
+  readonly key: Key;
+  readonly codec: Codec;
+  policy: LoadPolicy;
+  readonly load: Loader;
+  onNoLoad: Load['onNoLoad'];
+  /** Its number among the calls of the client. */
+  call = 0;
+  found: Found = 'hit';
+  trace: { found?: Found } | undefined;
+  /** The position of its key in a batch. */
+  index = 0;
+  resolve: (value: unknown, index: number) => void = ignore;
+  reject: (error: unknown) => void = ignore;
+  readonly #counters: Counters;
+
+  constructor(key: Key, codec: Codec, policy: LoadPolicy, load: Loader, counters: Counters) {
+    this.#counters = counters;
+    this.key = key;
+    this.codec = codec;
+    this.policy = policy;
+    this.load = load;
+  }
+
+  /** A caller that has waited for a load had no hit, even if its second attempt is one. */
+  recordAttempt({ found }: CacheAside): void {
+    if (this.found === 'hit') this.found = found;
+  }
+
+  settle(outcome: Outcome): void {
+    if (this.trace) this.trace.found = this.found;
+    this.#counters.countFound(this.found);
+    try {
+      if ('error' in outcome) throw outcome.error;
+      const { value } = outcome;
+      this.resolve(typeof value === 'object' ? this.codec.decodeStored(value) : value, this.index);
+    } catch (error) {
+      this.reject(error);
+    }
+  }
+}
+
+type End = Pick<Outcome, 'lastCall' | 'isHit'>;
+
 /** An attempt in progress, shared by all callers for its key. */
-interface Flight {
+class Flight implements AttemptListener {
   readonly attempt: CacheAside;
-  readonly outcome: Promise<Outcome>;
-  /** Resolves to the outcome, or earlier if the attempt's load is void. */
-  readonly ended: Promise<Outcome | Pick<Outcome, 'lastCall' | 'isHit'>>;
+  readonly #flights: ChurnMap<string, Flight>;
+  readonly #id: string;
+  readonly #first: Caller;
+  /** The other callers that will take its outcome. */
+  #takers: Caller[] | undefined;
+  #outcome: Outcome | undefined;
+  #end: ReturnType<typeof withResolvers<End>> | undefined;
+
+  constructor(deps: CacheAsideDeps, flights: ChurnMap<string, Flight>, id: string, first: Caller) {
+    this.#flights = flights;
+    this.#id = id;
+    this.#first = first;
+    this.attempt = new CacheAside(deps, first, this);
+  }
+
+  /** Resolves with the outcome, or earlier if the attempt's load is void. */
+  get ended(): Promise<End> {
+    this.#end ??= withResolvers<End>();
+    return this.#end.promise;
+  }
+
+  /** Settles `caller` with the outcome, once there is one. */
+  give(caller: Caller): void {
+    if (this.#outcome === undefined) {
+      this.#takers ??= [];
+      this.#takers.push(caller);
+      return;
+    }
+    caller.recordAttempt(this.attempt);
+    caller.settle(this.#outcome);
+  }
+
+  onVoid(lastCall: number): void {
+    this.#close({ lastCall });
+  }
+
+  onOutcome(outcome: Outcome): void {
+    this.#outcome = outcome;
+    this.#close(outcome);
+    this.give(this.#first);
+    if (this.#takers === undefined) return;
+    for (const caller of this.#takers) this.give(caller);
+  }
+
+  #close(end: End): void {
+    if (this.#flights.get(this.#id) === this) this.#flights.delete(this.#id);
+    this.#end?.resolve(end);
+  }
 }
 
 /** The attempts in progress of one client, with all of its views. */
@@ -67,10 +164,9 @@ export class Flights {
 export const ownKey = (key: Key): Key =>
   typeof checkKey(key) === 'string' ? key : Uint8Array.from(key as Uint8Array);
 
-function bypassNearCache(load: Load): Load {
-  const { policy } = load;
-  if (policy.call.nearCache === false) return load;
-  return { ...load, policy: { ...policy, call: { ...policy.call, nearCache: false } } };
+function bypassNearCache(policy: LoadPolicy): LoadPolicy {
+  if (policy.call.nearCache === false) return policy;
+  return { ...policy, call: { ...policy.call, nearCache: false } };
 }
 
 /** The `getOrSet` and `getOrSetMany` of one view. They reject, and never throw. */
@@ -104,8 +200,13 @@ export class ReadThrough {
     try {
       const policy = this.#policyOf(load, options);
       const signal = signalOf(options);
-      const first = { key: ownKey(key), codec, policy, load, onNoLoad: undefined };
-      return untilAborted(this.#read(first, trace), signal);
+      const caller = new Caller(ownKey(key), codec, policy, load, this.#deps.counters);
+      const { promise, resolve, reject } = withResolvers<unknown>();
+      caller.trace = trace;
+      caller.resolve = resolve;
+      caller.reject = reject;
+      this.#begin(caller);
+      return untilAborted(promise, signal);
     } catch (error) {
       return Promise.reject(error);
     }
@@ -126,11 +227,24 @@ export class ReadThrough {
       throw new InvalidArgumentError(`getOrSetMany takes at most ${MAX_BATCH_KEYS} keys`);
     const keys = list.map((name) => ownKey(keyOf(name)));
     const batch = new LoadBatch(this.#deps, load, keys.length);
-    const reads = keys.map((key, at) => {
-      const { load, onNoLoad } = batch.add(list[at] as K);
-      return this.#read({ key, codec, policy, load, onNoLoad });
+    const { promise, resolve, reject } = withResolvers<unknown[]>();
+    const values = new Array<unknown>(keys.length).fill(undefined);
+    let left = keys.length;
+    const accept = (value: unknown, index: number): void => {
+      values[index] = value;
+      if (--left === 0) resolve(values);
+    };
+    if (left === 0) resolve(values);
+    keys.forEach((key, index) => {
+      const { load, onNoLoad } = batch.add(list[index] as K);
+      const caller = new Caller(key, codec, policy, load, this.#deps.counters);
+      caller.onNoLoad = onNoLoad;
+      caller.index = index;
+      caller.resolve = accept;
+      caller.reject = reject;
+      this.#begin(caller);
     });
-    return untilAborted(Promise.all(reads), signal);
+    return untilAborted(promise, signal);
   }
 
   #policyOf(load: unknown, options: GetOrSetOptions): LoadPolicy {
@@ -150,45 +264,35 @@ export class ReadThrough {
     return this.#last.flights;
   }
 
-  async #read(first: Load, trace?: { found?: Found }): Promise<unknown> {
-    let load = first;
-    const { codec } = first;
-    const flights = this.#flightsOf(first);
-    const id = mapKeyOf(load.key);
-    const call = ++this.#flights.lastCall;
-    let found: Found = 'hit';
-    while (true) {
-      const existing = flights.get(id);
-      if (existing !== undefined) load.onNoLoad?.();
-      const flight = existing ?? this.#start(flights, id, load);
-      const ended = await flight.ended;
-      // A caller that has waited for a load had no hit, even if its second attempt is one.
-      if (found === 'hit') found = flight.attempt.found;
-      if (call > ended.lastCall) {
-        // A near cache may not know yet that a tag of the loaded value was invalidated.
-        if (!ended.isHit) load = bypassNearCache(load);
-        continue;
-      }
-      if (trace) trace.found = found;
-      this.#deps.counters.countFound(found);
-      const outcome = 'value' in ended ? ended : await flight.outcome;
-      if ('error' in outcome) throw outcome.error;
-      const { value } = outcome;
-      return typeof value === 'object' ? codec.decodeStored(value) : value;
-    }
+  #begin(caller: Caller): void {
+    caller.call = ++this.#flights.lastCall;
+    this.#join(this.#flightsOf(caller), mapKeyOf(caller.key), caller);
   }
 
-  #start(flights: ChurnMap<string, Flight>, id: string, load: Load): Flight {
-    const { promise: ended, resolve } = withResolvers<Awaited<Flight['ended']>>();
-    const end: typeof resolve = (result) => {
-      if (flights.get(id) === flight) flights.delete(id);
-      resolve(result);
-    };
-    const attempt = new CacheAside(this.#deps, load, (lastCall) => end({ lastCall }));
-    const outcome = attempt.run();
-    const flight = { attempt, outcome, ended };
-    void outcome.then(end);
-    flights.set(id, flight);
-    return flight;
+  #join(flights: ChurnMap<string, Flight>, id: string, caller: Caller): void {
+    const existing = flights.get(id);
+    if (existing === undefined) {
+      const flight = new Flight(this.#deps, flights, id, caller);
+      flight.attempt.start();
+      flights.set(id, flight);
+      return;
+    }
+    caller.onNoLoad?.();
+    if (caller.call <= existing.attempt.lastCall) existing.give(caller);
+    else this.#joinLate(flights, id, caller, existing);
+  }
+
+  /** It waits through a promise, so that its own loader would run in its asynchronous context. */
+  #joinLate(flights: ChurnMap<string, Flight>, id: string, caller: Caller, flight: Flight): void {
+    void flight.ended.then(({ lastCall, isHit }) => {
+      if (caller.call <= lastCall) {
+        flight.give(caller);
+        return;
+      }
+      caller.recordAttempt(flight.attempt);
+      // A near cache may not know yet that a tag of the loaded value was invalidated.
+      if (!isHit) caller.policy = bypassNearCache(caller.policy);
+      this.#join(flights, id, caller);
+    });
   }
 }
