@@ -29,10 +29,15 @@ export function isBytes(value: unknown): value is Uint8Array {
   return Object.prototype.toString.call(value) === '[object Uint8Array]';
 }
 
+/** Up to this length a loop costs less than a view. */
+const SHORT_COPY_BYTES = 32;
+
 /** Copies `bytes[at, end)` into a plain `Uint8Array`. `Buffer.slice` would return a view. */
 export function copyBytes(bytes: Uint8Array, at = 0, end = bytes.length): Uint8Array<ArrayBuffer> {
   const copy = new Uint8Array(end - at);
-  copy.set(at === 0 && end === bytes.length ? bytes : bytes.subarray(at, end));
+  if (end - at <= SHORT_COPY_BYTES)
+    for (let n = at; n < end; n++) copy[n - at] = bytes[n] as number;
+  else copy.set(at === 0 && end === bytes.length ? bytes : bytes.subarray(at, end));
   return copy;
 }
 

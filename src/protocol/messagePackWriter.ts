@@ -53,6 +53,23 @@ export function writeCount(writer: FrameWriter, kind: typeof ARRAY | typeof MAP,
 
 const headerBytesOf = (length: number): number => (length < 0x20 ? 1 : 1 + bytesOf(length));
 
+/** Most strings are keys and names. Returns false, having appended nothing, for others. */
+export function writeShortAscii(writer: FrameWriter, text: string): boolean {
+  const { length } = text;
+  if (length >= 0x20) return false;
+  const at = writer.extend(1 + length);
+  const { bytes } = writer;
+  let allBits = 0;
+  bytes[at] = FIXED_STRING | length;
+  for (let n = 0; n < length; n++) {
+    const unit = text.charCodeAt(n);
+    allBits |= unit;
+    bytes[at + 1 + n] = unit;
+  }
+  if (allBits > 0x7f) writer.truncate(at);
+  return allBits <= 0x7f;
+}
+
 export function writeString(writer: FrameWriter, text: string): void {
   writer.reserve(MAX_HEADER_BYTES + maxTextBytes(text));
   const { at, bytes } = writer;

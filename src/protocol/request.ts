@@ -60,29 +60,37 @@ export interface Request {
 export type FullRequest = Request & { flags: number };
 
 /**
- * Every request of a client starts here, and has all fields from the start. With one hidden class,
- * V8 reads them several times faster. For the same reason, a request is changed and not spread.
+ * Every request of a client is one of these, and has all fields from the start. With one hidden
+ * class, V8 reads them several times faster. For the same reason, a request is changed and not
+ * spread. It is no literal, because after one large burst of calls V8 would allocate all further
+ * objects of that literal in the old generation.
  */
+class ClientRequest implements Request {
+  id = 0;
+  opcode = 0;
+  level = LEVEL_DEFAULT;
+  namespace = 0;
+  flags = 0;
+  deadlineMs = 0;
+  encoding = 0;
+  ttlMs: Request['ttlMs'];
+  version: Request['version'];
+  delta: Request['delta'];
+  initial: Request['initial'];
+  cursor: Request['cursor'];
+  limit: Request['limit'];
+  expiryMs: Request['expiryMs'];
+  database: Request['database'];
+  key: Request['key'];
+  value: Request['value'];
+}
+
 export function newRequest(opcode: number, key: Request['key'], flags = 0): FullRequest {
-  return {
-    id: 0,
-    opcode,
-    level: LEVEL_DEFAULT,
-    namespace: 0,
-    flags,
-    deadlineMs: 0,
-    encoding: 0,
-    ttlMs: undefined,
-    version: undefined,
-    delta: undefined,
-    initial: undefined,
-    cursor: undefined,
-    limit: undefined,
-    expiryMs: undefined,
-    database: undefined,
-    key,
-    value: undefined,
-  };
+  const request = new ClientRequest();
+  request.opcode = opcode;
+  request.flags = flags;
+  request.key = key;
+  return request;
 }
 
 /** Optional fields appear on the wire in the order of their flag bits. */

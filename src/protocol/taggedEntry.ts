@@ -6,7 +6,7 @@
  */
 import { u16At } from './bytes.js';
 import { InvalidArgumentError } from './errors.js';
-import { encodeInSlab } from './slab.js';
+import { endSlab, takeSlab } from './slab.js';
 import { maxTextBytes, readText, requireWellFormed, textBytes } from './text.js';
 import type { StoredValue } from './typedValue.js';
 import { ENCODING_CUSTOM, ENCODING_GZIP } from './wire.js';
@@ -36,10 +36,19 @@ export function isToken(token: unknown): token is string {
 const isTooLong = (name: string): boolean =>
   maxTextBytes(name) > MAX_TAG_BYTES && textBytes(name).length > MAX_TAG_BYTES;
 
+/** For up to this many tags, a search costs less than a set. */
+const FEW_TAGS = 8;
+
+function withoutDuplicates(tags: readonly string[]): string[] {
+  const copy = [...tags];
+  const isUnique = copy.length <= FEW_TAGS && copy.every((tag, at) => copy.indexOf(tag) === at);
+  return isUnique ? copy : [...new Set(copy)];
+}
+
 /** Returns a copy without duplicates. Throws `InvalidArgumentError`. */
 export function checkTags(tags: readonly string[], limit = MAX_TAGS): string[] {
   if (!Array.isArray(tags)) throw new InvalidArgumentError('tags must be an array of strings');
-  const names = tags.length < 2 ? [...tags] : [...new Set<string>(tags)];
+  const names = withoutDuplicates(tags);
   if (names.length > limit) throw new InvalidArgumentError(`an entry has at most ${limit} tags`);
   for (const name of names) {
     if (typeof name !== 'string' || name === '' || isTooLong(name))
@@ -55,17 +64,18 @@ export function encodeTaggedEntry(
   value: string | Uint8Array,
   encoding: number,
 ): Uint8Array {
-  return encodeInSlab((writer) => {
-    writer.u8(tags.size);
-    for (const [name, token] of tags) {
-      const lengthAt = writer.extend(2);
-      writer.data(name);
-      writer.view.setUint16(lengthAt, writer.at - lengthAt - 2, true);
-      writer.data(token);
-    }
-    writer.u8(encoding);
-    writer.data(value);
-  });
+  const writer = takeSlab();
+  const start = writer.at;
+  writer.u8(tags.size);
+  for (const [name, token] of tags) {
+    const lengthAt = writer.extend(2);
+    writer.data(name);
+    writer.view.setUint16(lengthAt, writer.at - lengthAt - 2, true);
+    writer.data(token);
+  }
+  writer.u8(encoding);
+  writer.data(value);
+  return endSlab(writer, start);
 }
 
 /** The offset of the value, which is beyond the end if the entry is truncated. */

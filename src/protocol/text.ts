@@ -28,7 +28,7 @@ function bufferMethods(): BufferClass['prototype'] | undefined {
 const node = bufferMethods();
 /** Measured lengths up to which a loop is faster than the native call. */
 const SHORT_WRITE = node === undefined ? 32 : 22;
-const SHORT_READ = node === undefined ? 64 : 12;
+const SHORT_READ = node === undefined ? 64 : 16;
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder('utf-8', { ignoreBOM: true });
@@ -78,25 +78,23 @@ function readLong(bytes: Uint8Array, at: number, end: number): string {
   return decoder.decode(isShared(bytes) ? copyBytes(bytes, at, end) : bytes.subarray(at, end));
 }
 
+/** By length, the arguments for `String.fromCharCode`. Concatenation would make several strings. */
+const CODES = Array.from({ length: SHORT_READ + 1 }, (_, length) =>
+  Array.from({ length }, () => 0),
+);
+
 /** Decodes `bytes[at, end)` as UTF-8; invalid sequences become U+FFFD. */
 export function readText(bytes: Uint8Array, at = 0, end = bytes.length): string {
   if (end - at > SHORT_READ) return readLong(bytes, at, end);
+  if (end <= at) return '';
+  const codes = CODES[end - at] as number[];
   let allBits = 0;
-  for (let i = at; i < end; i++) allBits |= bytes[i] as number;
-  if (allBits > 0x7f) return readLong(bytes, at, end);
-  // Each concatenation makes a string, so it adds four characters where it can.
-  let text = '';
-  let i = at;
-  for (; i + 4 <= end; i += 4) {
-    text += String.fromCharCode(
-      bytes[i] as number,
-      bytes[i + 1] as number,
-      bytes[i + 2] as number,
-      bytes[i + 3] as number,
-    );
+  for (let i = 0; i < codes.length; i++) {
+    const byte = (bytes[at + i] as number) | 0;
+    allBits |= byte;
+    codes[i] = byte;
   }
-  for (; i < end; i++) text += String.fromCharCode(bytes[i] as number);
-  return text;
+  return allBits > 0x7f ? readLong(bytes, at, end) : String.fromCharCode.apply(undefined, codes);
 }
 
 /** Like `readText` for bytes that are known to be ASCII, and faster. */

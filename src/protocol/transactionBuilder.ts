@@ -14,7 +14,7 @@ import {
 } from './requestBuilders.js';
 import { ResponseReader } from './responseReader.js';
 import { readBigCounter, readOk } from './results.js';
-import { encodeInSlab } from './slab.js';
+import { endSlab, takeSlab } from './slab.js';
 import { STATUS } from './status.js';
 import { MAX_TRANSACTION_STEPS, SECTION } from './transaction.js';
 import {
@@ -186,9 +186,10 @@ export function requestOfSteps(steps: readonly Request[]): Request & { value: Ui
   }
   const request = newRequest(OP_TXN, key);
   request.namespace = NAMESPACE_STRONG;
-  request.value = encodeInSlab((writer) => {
-    for (const step of steps) encodeRequest(writer, step);
-  });
+  const writer = takeSlab();
+  const start = writer.at;
+  for (const step of steps) encodeRequest(writer, step);
+  request.value = endSlab(writer, start);
   return request as Request & { value: Uint8Array };
 }
 

@@ -20,9 +20,10 @@ import {
   writeConstant,
   writeCount,
   writeNumber,
+  writeShortAscii,
   writeString,
 } from './messagePackWriter.js';
-import { encodeInSlab } from './slab.js';
+import { endSlab, takeSlab } from './slab.js';
 
 /** The deepest nesting of objects. msgpackr is recursive, and must not overflow the stack. */
 export const MAX_VALUE_DEPTH = 200;
@@ -160,11 +161,17 @@ class Traversal {
   /** Appends the bytes that `pack` would make of the value's copy. */
   write(writer: FrameWriter, value: unknown): void {
     if (typeof value === 'number') writeNumber(writer, value);
-    else if (typeof value === 'string' && !needsEscaping(value)) writeString(writer, value);
+    else if (typeof value === 'string') this.#writeText(writer, value);
     else if (typeof value === 'boolean' || value === null) writeConstant(writer, value);
     else if (typeof value !== 'object' || !isPlain(value)) this.#writeCopy(writer, value);
     else if (Array.isArray(value)) this.#writeArray(writer, value);
     else this.#writeObject(writer, value as Record<string, unknown>);
+  }
+
+  #writeText(writer: FrameWriter, text: string): void {
+    if (writeShortAscii(writer, text)) return;
+    if (needsEscaping(text)) this.#writeCopy(writer, text);
+    else writeString(writer, text);
   }
 
   #writeCopy(writer: FrameWriter, value: unknown): void {
@@ -177,12 +184,17 @@ class Traversal {
     const { length } = array;
     let holes = 0;
     writeCount(writer, ARRAY, length);
+    const steps = this.#steps;
+    const depth = steps.length;
     for (let index = 0; index < length; index++) {
-      if (isHole(array, index)) holes++;
-      this.#steps.push(index);
-      this.write(writer, array[index]);
-      this.#steps.pop();
+      steps[depth] = index;
+      const element = array[index];
+      if (element === undefined && !(index in array)) holes++;
+      if (holes > 0 && length > MAX_SPARSE_LENGTH) break;
+      this.write(writer, element);
     }
+    if (length > 0) steps.pop();
+    if (holes > 0) checkSparseLength(array);
     checkOnlyElements(array, length - holes);
     this.#ancestors.pop();
   }
@@ -195,12 +207,14 @@ class Traversal {
     }
     this.#enter(object);
     writeCount(writer, MAP, keys.length);
+    const steps = this.#steps;
+    const depth = steps.length;
     for (const key of keys) {
-      writeString(writer, key);
-      this.#steps.push(key);
+      if (!writeShortAscii(writer, key)) writeString(writer, key);
+      steps[depth] = key;
       this.write(writer, object[key]);
-      this.#steps.pop();
     }
+    if (keys.length > 0) steps.pop();
     this.#ancestors.pop();
   }
 
@@ -282,7 +296,12 @@ class Traversal {
 
 function isHole(array: readonly unknown[], index: number): boolean {
   if (index in array) return false;
-  if (array.length <= MAX_SPARSE_LENGTH) return true;
+  checkSparseLength(array);
+  return true;
+}
+
+function checkSparseLength(array: readonly unknown[]): void {
+  if (array.length <= MAX_SPARSE_LENGTH) return;
   throw new RangeError(`it is a sparse array of length ${array.length}; use a Map`);
 }
 
@@ -338,7 +357,10 @@ export function toJsonData(value: unknown): unknown {
 export function packValue(value: unknown): Uint8Array {
   const traversal = new Traversal(false);
   try {
-    return encodeInSlab((writer) => traversal.write(writer, value));
+    const writer = takeSlab();
+    const start = writer.at;
+    traversal.write(writer, value);
+    return endSlab(writer, start);
   } catch (cause) {
     throw refusalOf(traversal, cause);
   }

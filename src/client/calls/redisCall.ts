@@ -9,7 +9,7 @@ import { newRequest, type Request } from '../../protocol/request.js';
 import { checkKey } from '../../protocol/requestBuilders.js';
 import { NOT_WATCHING, writeCallHead } from '../../protocol/resp/call.js';
 import { ARRAY, BULK, CRLF, endLine, writeHeader } from '../../protocol/resp/command.js';
-import { encodeInSlab } from '../../protocol/slab.js';
+import { endSlab, takeSlab } from '../../protocol/slab.js';
 import { readText } from '../../protocol/text.js';
 import { OP_CALL } from '../../protocol/wire.js';
 import type { CallOptions } from '../options.js';
@@ -175,14 +175,15 @@ function writeWord(writer: FrameWriter, word: Key): void {
 /** Builds the CALL that runs `commands` as one unit. Throws `InvalidArgumentError`. */
 export function callRequest(key: Key, commands: readonly Words[]): Request {
   const request = newRequest(OP_CALL, key);
-  request.value = encodeInSlab((writer) => {
-    writeCallHead(writer, HEAD);
-    for (const words of commands) {
-      const lengthAt = writer.extend(LENGTH_BYTES);
-      writeHeader(writer, ARRAY, words.length);
-      for (const word of words) writeWord(writer, wordOf(word));
-      writer.view.setUint32(lengthAt, writer.at - lengthAt - LENGTH_BYTES, true);
-    }
-  });
+  const writer = takeSlab();
+  const start = writer.at;
+  writeCallHead(writer, HEAD);
+  for (const words of commands) {
+    const lengthAt = writer.extend(LENGTH_BYTES);
+    writeHeader(writer, ARRAY, words.length);
+    for (const word of words) writeWord(writer, wordOf(word));
+    writer.view.setUint32(lengthAt, writer.at - lengthAt - LENGTH_BYTES, true);
+  }
+  request.value = endSlab(writer, start);
   return request;
 }

@@ -2,6 +2,7 @@
 import { ignore } from '../../base/ignore.js';
 import { copyToBuffer } from '../../protocol/bytes.js';
 import { CommandError, ProtocolError, ValueError } from '../../protocol/errors.js';
+import { BULK } from '../../protocol/resp/command.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { readOk, readSmallInteger } from '../../protocol/results.js';
 import { readText, textBytes } from '../../protocol/text.js';
@@ -96,9 +97,9 @@ export class ReplyReader {
     while (end < this.#end && bytes[end] !== CARRIAGE_RETURN) end++;
     if (end >= this.#end) throw new ProtocolError('the node sent a truncated reply');
     this.#at = end + 2;
-    switch (String.fromCharCode(bytes[at - 1] as number)) {
-      case '$':
-        return this.#bulk(0, this.#digits(at, end), bulk);
+    const type = bytes[at - 1] as number;
+    if (type === BULK) return this.#bulk(0, this.#digits(at, end), bulk);
+    switch (String.fromCharCode(type)) {
       case ':':
       case '(':
         return this.#integer(at, end);

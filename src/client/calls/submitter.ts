@@ -36,6 +36,7 @@ export class Submitter {
   readonly #scope: Scope;
   readonly #idempotent: CallPolicy;
   readonly #atMostOnce: CallPolicy;
+  readonly #failFastRead: CallPolicy;
 
   constructor(shared: Shared, scope: Scope) {
     const { level, counters } = scope;
@@ -44,6 +45,7 @@ export class Submitter {
     this.#scope = scope;
     this.#idempotent = changePolicy(IDEMPOTENT, { level: levelNumber(level), database, counters });
     this.#atMostOnce = changePolicy(this.#idempotent, { idempotent: false });
+    this.#failFastRead = changePolicy(this.#idempotent, FAIL_FAST);
   }
 
   /** Throws `InvalidArgumentError` for an unknown level. */
@@ -71,7 +73,7 @@ export class Submitter {
   failFast<T>(request: Request, read: ReadResult<T>, options: CallOptions): Promise<T> {
     return rejectOnThrow(() => {
       const { opcode, flags = 0 } = request;
-      const policy = changePolicy(this.policy(options, isRead(opcode)), FAIL_FAST);
+      const policy = this.#failFastPolicy(options, isRead(opcode));
       if (!isReadModifyWrite(opcode, flags)) return this.submit(request, read, options, policy);
       const { promise, resolve, reject } = withResolvers<T>();
       const onMasterLost = (): void =>
@@ -82,6 +84,11 @@ export class Submitter {
       );
       return promise;
     });
+  }
+
+  #failFastPolicy(options: CallOptions, readOnly: boolean): CallPolicy {
+    const policy = this.policy(options, readOnly);
+    return policy === this.#idempotent ? this.#failFastRead : changePolicy(policy, FAIL_FAST);
   }
 
   submitWrite<T>(request: Request, read: ReadResult<T>, options?: CallOptions): Promise<T> {
