@@ -25,13 +25,13 @@ function patternOf(match: string): Uint8Array {
   throw new InvalidArgumentError(`match must be a string of at most ${MAX_PATTERN_BYTES} bytes`);
 }
 
-/** Yields the keys without the view's prefix. `flags` are added to each request. */
-export async function* scanNames<K>(
+/** Yields pages of keys without the view's prefix. `flags` are added to each request. */
+export async function* scanPages<K>(
   view: View,
   given: KeyScanOptions | undefined,
   convert: (name: Uint8Array) => K,
   flags = 0,
-): AsyncGenerator<K, void, undefined> {
+): AsyncGenerator<K[], void, undefined> {
   checkOptions(given, OPTIONS);
   const { match, prefix, pageSize, ...call } = given ?? {};
   const pattern = match === undefined ? undefined : patternOf(match);
@@ -49,9 +49,11 @@ export async function* scanNames<K>(
   const nameAt = textBytes(view.prefix).length;
   const deps = { fetchPage, discover, database: view.scope.database };
   for await (const keys of scanCluster(view.shared.router, deps)) {
+    const page: K[] = [];
     for (const key of keys) {
       const name = nameAt === 0 ? key : key.subarray(nameAt);
-      if (pattern === undefined || matchesGlob(pattern, name)) yield convert(name);
+      if (pattern === undefined || matchesGlob(pattern, name)) page.push(convert(name));
     }
+    if (page.length > 0) yield page;
   }
 }

@@ -1,4 +1,5 @@
 /** The calls on keys, which a client and its namespaces have alike. */
+import { flattenPages } from '../base/flattenPages.js';
 import { rejectOnThrow } from '../base/promises.js';
 import type { NamespaceStats } from '../loading/counters.js';
 import { withTags } from '../loading/entry.js';
@@ -55,7 +56,7 @@ import type { Multi, MultiResults } from './collections/multi.js';
 import type { CollectionOptions } from './collections/runner.js';
 import { Sets } from './collections/sets.js';
 import { SortedSets } from './collections/sortedSets.js';
-import { type KeyScanOptions, scanNames } from './keyScan.js';
+import { type KeyScanOptions, scanPages } from './keyScan.js';
 import type { NearCacheStats } from './nearCache/nearCache.js';
 import type { CallOptions } from './options.js';
 import * as limiter from './rateLimit.js';
@@ -437,12 +438,12 @@ export abstract class Keyspace<V = unknown, K extends NamespaceKey = Key, In = V
    * `scanBytes` for binary keys.
    */
   scan(options?: KeyScanOptions): AsyncGenerator<string, void, undefined> {
-    return scanNames(this.#view, options, readText);
+    return flattenPages(scanPages(this.#view, options, readText));
   }
 
   /** Like `scan`, but yields keys as bytes. */
   scanBytes(options?: KeyScanOptions): AsyncGenerator<Uint8Array, void, undefined> {
-    return scanNames(this.#view, options, copyBytes);
+    return flattenPages(scanPages(this.#view, options, copyBytes));
   }
 
   /** Like `Submitter.call`, but also invalidates pending `getOrSet` loads of the affected keys. */
@@ -488,10 +489,10 @@ export class Namespace<V = unknown, In = V> extends Keyspace<V, NamespaceKey, In
   async #deleteListed(flags: number, options: CallOptions | undefined): Promise<void> {
     const page: Uint8Array[] = [];
     const scan = { ...options, pageSize: CLEAR_PAGE_KEYS };
-    for await (const name of scanNames(this.#view, scan, (bytes) => bytes, flags)) {
+    for await (const names of scanPages(this.#view, scan, (bytes) => bytes, flags)) {
       // The key that equals the prefix has no name in the namespace.
-      if (name.length > 0) page.push(name);
-      if (page.length === CLEAR_PAGE_KEYS) await this.delMany(page.splice(0), options);
+      for (const name of names) if (name.length > 0) page.push(name);
+      if (page.length >= CLEAR_PAGE_KEYS) await this.delMany(page.splice(0), options);
     }
     await this.delMany(page, options);
   }

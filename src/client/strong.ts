@@ -1,4 +1,5 @@
 /** The client API of the strong keyspace, whose operations are linearizable. */
+import { flattenPages } from '../base/flattenPages.js';
 import { rejectOnThrow } from '../base/promises.js';
 import type {
   Absent,
@@ -147,35 +148,34 @@ export class StrongClient<V = unknown> {
    * scan is returned exactly once. `timeoutMs` applies to each page. Invalid UTF-8 becomes U+FFFD.
    */
   scan(options?: StrongScanOptions & StrongCallOptions): AsyncGenerator<string, void, undefined> {
-    return this.#scan('keys', options, ({ key }) => readText(key));
+    return flattenPages(this.#pages('keys', options, ({ key }) => readText(key)));
   }
 
   /** Like `scan`, but yields keys as bytes. */
   scanBytes(
     options?: StrongScanOptions & StrongCallOptions,
   ): AsyncGenerator<Uint8Array, void, undefined> {
-    return this.#scan('keys', options, ({ key }) => key);
+    return flattenPages(this.#pages('keys', options, ({ key }) => key));
   }
 
   /** Like `scan`, but yields the locks that are held, with their holders and waiters. */
   locks(
     options?: StrongScanOptions & StrongCallOptions,
   ): AsyncGenerator<HeldLock, void, undefined> {
-    return this.#scan('locks', options, heldLockOf);
+    return flattenPages(this.#pages('locks', options, heldLockOf));
   }
 
-  async *#scan<T>(
+  async *#pages<T>(
     kind: 'keys' | 'locks',
     options: (StrongScanOptions & StrongCallOptions) | undefined,
     convert: (entry: StrongEntry) => T,
-  ): AsyncGenerator<T, void, undefined> {
+  ): AsyncGenerator<T[], void, undefined> {
     let cursor = 0n;
     do {
       const build = (): Request => strongScanRequest(kind, options ?? {}, cursor);
       const page = await this.#call(build, readStrongPage, options, true);
       cursor = page.cursor;
-      // `yield*` would take three promises for each.
-      for (const entry of page.entries) yield convert(entry);
+      yield page.entries.map(convert);
     } while (cursor !== 0n);
   }
 

@@ -115,7 +115,9 @@ export function readRawScanPage(response: ResponseReader): ScanPage<Uint8Array> 
 
 /** A page of keys as views of one copy of the response. */
 export function readScanPageViews(response: ResponseReader): ScanPage<Uint8Array> {
-  return scanPage(response.copy(), (bytes, at, end) => bytes.subarray(at, end));
+  const copy = response.copy();
+  const { buffer } = copy.view;
+  return scanPage(copy, (_, at, end) => new Uint8Array(buffer, at, end - at));
 }
 
 /** Throws unless the status is OK. */

@@ -104,15 +104,18 @@ export function readStrongPage(response: ResponseReader): StrongPage {
   const entries: StrongEntry[] = [];
   while (at < bodyEnd) {
     const start = advance(ENTRY_HEADER_BYTES);
+    const key = take(view.getUint16(start, true));
+    const names: Uint8Array[] = [];
+    for (let left = view.getUint8(start + 3); left > 0; left--)
+      names.push(take(view.getUint16(advance(2), true)));
+    const ttlMs = view.getUint32(start + 16, true) + view.getUint32(start + 20, true) * 2 ** 32;
     entries.push({
-      key: take(view.getUint16(start, true)),
+      key,
       encoding: view.getUint8(start + 2),
       size: view.getUint32(start + 4, true),
       version: view.getBigUint64(start + 8, true),
-      ttlMs: Number(view.getBigUint64(start + 16, true)) || undefined,
-      names: Array.from({ length: view.getUint8(start + 3) }, () =>
-        take(view.getUint16(advance(2), true)),
-      ),
+      ttlMs: ttlMs || undefined,
+      names,
     });
   }
   return { entries, cursor: response.cursor() ?? 0n };

@@ -1,3 +1,4 @@
+import { flattenPages } from '../../base/flattenPages.js';
 import type { Key } from '../../protocol/apiTypes.js';
 import { toArray } from '../../protocol/arguments.js';
 import { isBytes } from '../../protocol/bytes.js';
@@ -106,15 +107,19 @@ export class Hashes<V = unknown, K = Key, In = V> {
   }
 
   /** Yields `[field, value]` page by page. A field that exists throughout is always yielded. */
-  async *scan<T = ElementOf<V>>(
+  scan<T = ElementOf<V>>(
     key: K,
     options?: CollectionOptions,
   ): AsyncGenerator<[string, AsRead<T>], void> {
-    for await (const page of pagesOf(this.#runner, 'HSCAN', key, options)) {
-      for (let at = 0; at < page.length; at += 2) {
-        const field = page[at];
-        yield [typeof field === 'string' ? field : throwBinaryField(), page[at + 1] as AsRead<T>];
-      }
-    }
+    return flattenPages(pagesOf(this.#runner, 'HSCAN', key, options, entriesOf<AsRead<T>>));
   }
+}
+
+function entriesOf<T>(page: readonly unknown[]): [string, T][] {
+  const entries: [string, T][] = [];
+  for (let at = 0; at < page.length; at += 2) {
+    const field = page[at];
+    entries.push([typeof field === 'string' ? field : throwBinaryField(), page[at + 1] as T]);
+  }
+  return entries;
 }

@@ -69,11 +69,18 @@ export function expiryWords(key: Key, { ttl, expiresAt }: Expiry): CommandArgume
   return expiryMs === undefined ? ['PERSIST', key] : ['PEXPIREAT', key, expiryMs];
 }
 
+/** The expiry that a call gives its key, if any. */
+function expiryOf(scope: CommandScope, { access }: Method<unknown>, options: Expiry | undefined) {
+  if (access === 'read' || access === 'key') return undefined;
+  if (options?.ttl !== undefined || options?.expiresAt !== undefined) return options;
+  return scope.ttl === undefined ? undefined : scope;
+}
+
 /** One call of a method, validated. */
 export class Step<T> {
   readonly key: Key;
   /** The command, and that for its expiry. There is none if the result is `method.ifEmpty`. */
-  readonly commands: Words[] = [];
+  readonly commands: readonly Words[];
   readonly #method: Method<T>;
   readonly #elements: ElementCodec;
 
@@ -82,7 +89,7 @@ export class Step<T> {
     scope: CommandScope,
     method: Method<T>,
     key: unknown,
-    options: Expiry = {},
+    options: Expiry | undefined,
     build: Build,
   ) {
     checkOptions(options, method.options);
@@ -90,12 +97,9 @@ export class Step<T> {
     this.#method = method;
     this.#elements = scope.elements;
     const words = build(this.key, scope.elements);
-    if (words.length === 2 && method.ifEmpty !== undefined) return;
-    this.commands.push(words);
-    if (method.access === 'read' || method.access === 'key') return;
-    const hasExpiry = options.ttl !== undefined || options.expiresAt !== undefined;
-    if (hasExpiry) this.commands.push(expiryWords(this.key, options));
-    else if (scope.ttl !== undefined) this.commands.push(expiryWords(this.key, scope));
+    const expiry = expiryOf(scope, method, options);
+    if (words.length === 2 && method.ifEmpty !== undefined) this.commands = [];
+    else this.commands = expiry === undefined ? [words] : [words, expiryWords(this.key, expiry)];
   }
 
   /** Consumes the replies to `commands`, also if it throws. */
@@ -115,12 +119,18 @@ export class Step<T> {
 const PAGE_ELEMENTS = 256;
 
 /** Yields the pages of `HSCAN` or `SSCAN`. */
-export async function* pagesOf(runner: Runner, name: string, key: unknown, options?: object) {
+export async function* pagesOf<T>(
+  runner: Runner,
+  name: string,
+  key: unknown,
+  options: object | undefined,
+  convert: (page: unknown[]) => T[],
+): AsyncGenerator<T[], void, undefined> {
   let cursor = '0';
   do {
     const build: Build = (key) => [name, key, cursor, 'COUNT', PAGE_ELEMENTS];
     const [next, page] = await runner.run<[string, unknown[]]>(READ, key, options, build);
-    yield page;
+    yield convert(page);
     cursor = next;
   } while (cursor !== '0');
 }

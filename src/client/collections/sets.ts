@@ -1,3 +1,4 @@
+import { flattenPages } from '../../base/flattenPages.js';
 import type { Key } from '../../protocol/apiTypes.js';
 import type { AsRead, ElementOf, Elements } from './elements.js';
 import {
@@ -53,11 +54,9 @@ export class Sets<V = unknown, K = Key, In = V> {
   }
 
   /** Yields the members page by page. A member that exists throughout is always yielded. */
-  async *scan<T = ElementOf<V>>(
-    key: K,
-    options?: CollectionOptions,
-  ): AsyncGenerator<AsRead<T>, void> {
-    for await (const page of pagesOf(this.#runner, 'SSCAN', key, options))
-      for (const member of page) yield member as AsRead<T>;
+  scan<T = ElementOf<V>>(key: K, options?: CollectionOptions): AsyncGenerator<AsRead<T>, void> {
+    return flattenPages(
+      pagesOf(this.#runner, 'SSCAN', key, options, (page) => page as AsRead<T>[]),
+    );
   }
 }
