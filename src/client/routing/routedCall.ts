@@ -31,6 +31,12 @@ import { slotOfKey } from './routingTable.js';
 /** The share of its timeout that a strong call needs for another attempt. */
 const MIN_RETRY_SHARE = 0.3;
 
+const NONE: readonly never[] = [];
+
+/** Most calls have one attempt, and `push` would make room for seventeen. */
+const withItem = <T>(items: readonly T[], item: T): readonly T[] =>
+  items.length === 0 ? [item] : [...items, item];
+
 /** A lease and its fill take effect only if the key is unchanged, so they need no order. */
 function isOrderedWrite({ opcode, namespace }: Request): boolean {
   if (namespace === NAMESPACE_STRONG || opcode === OP_LEASE || opcode === OP_FILL) return false;
@@ -145,9 +151,8 @@ export class RoutedCall implements ParkedCall {
   /** The key's master when the call began, for `onMasterLost`. */
   readonly #master: Peer | undefined;
   readonly #router: CallRouter;
-  readonly #tried: Peer[] = [];
-  /** An array, because a set costs more, and most calls have one attempt. */
-  readonly #attempts: Attempt[] = [];
+  #tried: readonly Peer[] = NONE;
+  #attempts: readonly Attempt[] = NONE;
   /** A finished attempt may have been applied. */
   #outcomeUnknown = false;
   #lastError: OrlopError | undefined;
@@ -219,20 +224,18 @@ export class RoutedCall implements ParkedCall {
   }
 
   #attempt(peer: Peer, nowMs: number): void {
-    this.#tried.push(peer);
+    this.#tried = withItem(this.#tried, peer);
     this.call.policy.onAttempt?.(peer.id);
     const attempt = new Attempt(this, peer, nowMs);
-    this.#attempts.push(attempt);
+    this.#attempts = withItem(this.#attempts, attempt);
     if (this.#slot !== undefined) this.#router.order.addPending(this.#slot, peer);
     peer.dispatcher.submit(attempt, nowMs);
   }
 
   #remove(attempt: Attempt): void {
     const attempts = this.#attempts;
-    const at = attempts.indexOf(attempt);
-    if (at < 0) return;
-    const last = attempts.pop() as Attempt;
-    if (last !== attempt) attempts[at] = last;
+    const isOnly = attempts.length === 1 && attempts[0] === attempt;
+    this.#attempts = isOnly ? NONE : attempts.filter((other) => other !== attempt);
   }
 
   #parkOrFail(): void {
@@ -240,7 +243,7 @@ export class RoutedCall implements ParkedCall {
       this.#reject(this.#lastError as OrlopError);
       return;
     }
-    this.#tried.length = 0;
+    this.#tried = NONE;
     this.#router.park(this);
   }
 

@@ -70,7 +70,6 @@ export class Router implements CallRouter, PeerOwner {
   #seedPeer: Peer | undefined;
   #single: Peer | undefined;
   #discovered = false;
-  /** No node is connected, and the latest connection or attempt has failed. */
   /** False spares each call the search for an outage. */
   #mayBeCutOff = false;
   #polling = false;
@@ -213,10 +212,13 @@ export class Router implements CallRouter, PeerOwner {
     let bestRank: number = RANK.down;
     for (const { id } of route) {
       const peer = this.#peers.get(id);
-      const rank = peer === undefined || tried.includes(peer) ? RANK.down : peer.rank;
+      const isOut = peer === undefined || (tried.length > 0 && tried.includes(peer));
+      const rank = isOut ? RANK.down : peer.rank;
       // A call waits until connecting is overdue, so that a key's calls go to one owner.
       if (rank === RANK.ready || rank === RANK.connecting) return peer;
-      if (rank < bestRank) [best, bestRank] = [peer, rank];
+      if (rank >= bestRank) continue;
+      best = peer;
+      bestRank = rank;
     }
     // A node forwards requests for keys that it does not own.
     const forwarder = this.#anyPeer(RANK.ready, tried);

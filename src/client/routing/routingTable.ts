@@ -7,7 +7,7 @@
  * node instead of conflicting later.
  */
 import { isInMask, storedKey } from '../../base/databases.js';
-import { routingSlotOfName, slotOf, slotOfName } from '../../base/slot.js';
+import { routingSlotOfName, SLOTS, slotOf, slotOfName } from '../../base/slot.js';
 import type { Key } from '../../protocol/apiTypes.js';
 import { maxTextBytes, textBytes, writeText } from '../../protocol/text.js';
 import { partitionOf } from '../../topology/partition.js';
@@ -82,6 +82,11 @@ class OwnerMap {
 /** Cached routes by partition, filled on demand. */
 type Routes = (readonly Member[] | undefined)[];
 
+/** V8 would turn an array that grows by scattered writes into a hash table. */
+const newRoutes = (): Routes => new Array(SLOTS);
+
+const noRoutes = () => ({ read: undefined, write: undefined, list: undefined });
+
 /** The client's view of key ownership. */
 export class RoutingTable {
   readonly #zone: string;
@@ -92,7 +97,7 @@ export class RoutingTable {
   #isRoutedBySlot = false;
   #target: OwnerMap | undefined;
   #previous: OwnerMap | undefined;
-  #routes: Readonly<Record<OwnerIntent, Routes>> = { read: [], write: [], list: [] };
+  #routes: Record<OwnerIntent, Routes | undefined> = noRoutes();
   /** By shard of the strong keyspace, computed on first use. */
   #voters: readonly (readonly Member[])[] | undefined;
   /** The monotonic time at which `#voters` returns to the preferred order, if it has left it. */
@@ -126,7 +131,7 @@ export class RoutingTable {
       partitioner === 'hash' && !isInMask(target.unsharded ?? 0, this.#database);
     this.#target = new OwnerMap(target, partitioner, this.#database);
     this.#previous = previous && new OwnerMap(previous, partitioner, this.#database);
-    this.#routes = { read: [], write: [], list: [] };
+    this.#routes = noRoutes();
     this.#forgetLeaders();
     return true;
   }
@@ -140,7 +145,7 @@ export class RoutingTable {
     if (target === undefined) return [];
     if (intent === 'strong') return this.#votersOf(key);
     const partition = slot !== undefined && this.#isRoutedBySlot ? slot : target.partitionOf(key);
-    const routes = this.#routes[intent];
+    const routes = this.#routesOf(intent);
     const known = routes[partition];
     if (known !== undefined) return known;
     const route = this.#jointRoute(key, intent, target, partition);
@@ -150,10 +155,19 @@ export class RoutingTable {
     return route;
   }
 
+  /** A property whose name varies is looked up slowly, so those of most calls are named. */
+  #routesOf(intent: OwnerIntent): Routes {
+    const all = this.#routes;
+    const known = intent === 'read' ? all.read : intent === 'write' ? all.write : all.list;
+    if (known !== undefined) return known;
+    all[intent] = newRoutes();
+    return all[intent];
+  }
+
   /** The first voter usually leads, which saves a write the forwarding. */
   #votersOf(key: Key): readonly Member[] {
     this.#voters ??= wantedVoters(this.#topology as Topology);
-    const slot = slotOf(typeof key === 'string' ? textBytes(key) : key);
+    const slot = typeof key === 'string' ? slotOfKey(key) : slotOf(key);
     return this.#voters[slot % this.#voters.length] ?? [];
   }
 
