@@ -12,8 +12,10 @@
  * checked against each reader's path, which its writer does not know. So a reader's tag that the
  * entry lacks needs a record from before the computation.
  */
+import { ChurnMap } from '../base/churnMap.js';
 import { systemClock } from '../base/clock.js';
 import { ignore } from '../base/ignore.js';
+import { memoize } from '../base/memoize.js';
 import { systemRandom } from '../base/random.js';
 import { isFinal } from './backlog.js';
 import type { KeyNamespace } from './keyNamespace.js';
@@ -70,8 +72,17 @@ export const ttlMsOf = (expire?: number): number =>
 
 export const isPath = (tag: string): boolean => tag.startsWith(PATH_TAG_PREFIX);
 /** A path always expires at once. */
-const recordsOf = (tag: string): string[] =>
-  isPath(tag) ? [`expired:${tag}`] : [`expired:${tag}`, `stale:${tag}`];
+const recordsOf = memoize((tag: string): readonly string[] =>
+  isPath(tag) ? [`expired:${tag}`] : [`expired:${tag}`, `stale:${tag}`],
+);
+
+/** The names of the records of `tags`. `flatMap` would take several times as long. */
+function namesOf(tags: readonly string[]): string[] {
+  const names: string[] = [];
+  for (const tag of tags) for (const name of recordsOf(tag)) names.push(name);
+  return names;
+}
+
 const versionOf = ({ atMs, nonce }: Revalidation): string => `${atMs}:${nonce}`;
 const newNonce = (): number => systemRandom.below(2 ** 32);
 
@@ -80,10 +91,10 @@ function snapshotOf(
   startMs: number,
   isKnown: (record: Revalidation) => boolean,
 ): Snapshot {
-  const versions = [...records].map(
-    ([name, record]) => [name, isKnown(record) ? versionOf(record) : OUTDATED] as const,
-  );
-  return { startMs, versions: new Map(versions) };
+  const versions = new Map<string, string>();
+  for (const [name, record] of records)
+    versions.set(name, isKnown(record) ? versionOf(record) : OUTDATED);
+  return { startMs, versions };
 }
 
 /** For a computation that starts after `records` were read. */
@@ -121,7 +132,7 @@ export function freshnessOf(
     const isFresh = version === undefined ? record.atMs < startMs : version === versionOf(record);
     return isFresh ? 'fresh' : freshnessAfter(record);
   };
-  return worstOf(tags.flatMap(recordsOf).map(judge));
+  return worstOf(namesOf(tags).map(judge));
 }
 
 /**
@@ -145,6 +156,8 @@ export class Revalidations {
   readonly #remembered = new Map<string, Revalidation>();
   /** The records that the cache has refused for good. Once it is full, it stands for all. */
   readonly #refused = new Set<string>();
+  /** The reads of records that have not started yet, by name. */
+  readonly #plannedReads = new ChurnMap<string, Promise<Revalidation | undefined>>();
 
   constructor(keys: KeyNamespace) {
     this.#keys = keys;
@@ -153,24 +166,46 @@ export class Revalidations {
 
   /** Reads the records of `tags`, and creates those that are missing. */
   async read(tags: readonly string[]): Promise<Records> {
-    const names = [...new Set(tags.flatMap(recordsOf))];
-    const found = await Promise.all(names.map((name) => this.#find(name)));
-    const records = new Map(names.map((name, at) => [name, found[at]]));
-    const missing = names.filter((name) => records.get(name) === undefined);
-    if (missing.length > 0) {
-      const creations = (await this.#log.read(missing)).map(async (last, at) => {
-        const name = missing[at] as string;
-        records.set(name, await this.#create(name, last));
-      });
-      await Promise.all(creations);
-    }
-    for (const [name, record] of records as Records) this.#remember(name, record);
-    return records as Records;
+    const names = namesOf(tags);
+    const found = await Promise.all(names.map((name) => this.#findTogether(name)));
+    const records = new Map<string, Revalidation>();
+    const missing: string[] = [];
+    names.forEach((name, at) => {
+      const record = found[at];
+      if (record !== undefined) records.set(name, record);
+      else if (!missing.includes(name)) missing.push(name);
+    });
+    if (missing.length > 0) await this.#createAll(missing, records);
+    for (const [name, record] of records) this.#remember(name, record);
+    return records;
+  }
+
+  /**
+   * Concurrent requests mostly have the same tags, such as those of their layouts, so they share
+   * a read. It starts a microtask later, and so after each of the calls that it serves.
+   */
+  #findTogether(name: string): Promise<Revalidation | undefined> {
+    const planned = this.#plannedReads.get(name);
+    if (planned !== undefined) return planned;
+    const read = Promise.resolve().then(() => {
+      this.#plannedReads.delete(name);
+      return this.#find(name);
+    });
+    this.#plannedReads.set(name, read);
+    return read;
+  }
+
+  async #createAll(names: readonly string[], records: Map<string, Revalidation>): Promise<void> {
+    const creations = (await this.#log.read(names)).map(async (last, at) => {
+      const name = names[at] as string;
+      records.set(name, await this.#create(name, last));
+    });
+    await Promise.all(creations);
   }
 
   /** The revalidations of `tags` that are known without the cache. There may be others. */
   recall(tags: readonly string[]): Records {
-    const names = tags.flatMap(recordsOf).filter((name) => this.#remembered.has(name));
+    const names = namesOf(tags).filter((name) => this.#remembered.has(name));
     return new Map(names.map((name) => [name, this.#remembered.get(name) as Revalidation]));
   }
 

@@ -15,7 +15,8 @@
  * client compares that with the time since the load began, and no two clocks are compared.
  */
 import { ignore } from '../../base/ignore.js';
-import { rejectOnThrow } from '../../base/promises.js';
+import { memoize } from '../../base/memoize.js';
+import { rejectOnThrow, withResolvers } from '../../base/promises.js';
 import type { SlotTable } from '../../base/slotTable.js';
 import type { TagStore } from '../../loading/cacheAside.js';
 import { entryRequest, NO_TAGS, readEntry } from '../../loading/entry.js';
@@ -94,7 +95,8 @@ type Tokens = readonly (string | undefined)[];
 /** The node's clock counts whole milliseconds. */
 const CLOCK_STEP_MS = 1;
 
-const keyOf = (tag: string): string => TAG_KEY_PREFIX + tag;
+/** A new concatenation would have to be flattened for each request. */
+const keyOf = memoize((tag: string): string => TAG_KEY_PREFIX + tag);
 
 /** Its encoding tells the node not to count it as a hit or a miss. */
 function tokenRequest(tag: string, flags = 0): Request {
@@ -104,13 +106,33 @@ function tokenRequest(tag: string, flags = 0): Request {
   return request;
 }
 
-/** Rethrows the failure of a request for a tag's key, which the caller never named as a key. */
-export function rethrowTagError(error: unknown): never {
-  if (!(error instanceof ForbiddenError)) throw error;
-  throw errorOfStatus(
+/** The error for a failed request for a tag's key, which the caller never named as a key. */
+function tagErrorOf(error: unknown): unknown {
+  if (!(error instanceof ForbiddenError)) return error;
+  return errorOfStatus(
     STATUS.FORBIDDEN,
     `permission denied for a tag: the user needs access to its key, ${TAG_KEY_PREFIX}NAME`,
   );
+}
+
+export function rethrowTagError(error: unknown): never {
+  throw tagErrorOf(error);
+}
+
+/** `Promise.all` followed by `rethrowTagError`, at half the cost. */
+function allForTags<T>(requests: readonly Promise<T>[]): Promise<T[]> {
+  const { promise, resolve, reject } = withResolvers<T[]>();
+  const results = new Array<T>(requests.length);
+  const onError = (error: unknown): void => reject(tagErrorOf(error));
+  let left = requests.length;
+  if (left === 0) resolve(results);
+  requests.forEach((request, at) => {
+    request.then((result) => {
+      results[at] = result;
+      if (--left === 0) resolve(results);
+    }, onError);
+  });
+  return promise;
 }
 
 /** An old token from a near cache would void a new entry. */
@@ -258,7 +280,7 @@ export class Tags implements TagStore {
   }
 
   #read(tags: readonly string[], step: Step, read = readToken): Promise<Tokens> {
-    return Promise.all(tags.map((tag) => step(tokenRequest(tag), read))).catch(rethrowTagError);
+    return allForTags(tags.map((tag) => step(tokenRequest(tag), read)));
   }
 
   /** Reads the tokens of `tags`, and creates those that are missing. */
@@ -353,10 +375,12 @@ export class Tags implements TagStore {
     checkCallOptions(options);
     const names = checkTags(tags, Number.POSITIVE_INFINITY);
     const step = this.#begin(options);
-    for (const intact of this.#deps.pendingSnapshots) for (const name of names) intact.delete(name);
+    const { pendingSnapshots } = this.#deps;
+    if (pendingSnapshots.size > 0)
+      for (const intact of pendingSnapshots) for (const name of names) intact.delete(name);
     // A repeated delete causes at most a few more misses.
     const retry = options?.retryWrites ?? true;
     const deletes = names.map((tag) => step(delRequest(keyOf(tag)), readApplied, retry));
-    await Promise.all(deletes).catch(rethrowTagError);
+    await allForTags(deletes);
   }
 }
