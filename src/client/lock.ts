@@ -10,10 +10,12 @@
 
 import { onAbort } from '../base/abort.js';
 import { backoffMs } from '../base/backoff.js';
+import { memoize } from '../base/memoize.js';
 import type { SlotTable } from '../base/slotTable.js';
 import { sleep, type Timer, type Timers } from '../base/timers.js';
 import type { Key, Ttl } from '../protocol/apiTypes.js';
 import { checkOptions, optionNames, signalOf } from '../protocol/arguments.js';
+import { toBase64Url } from '../protocol/base64Url.js';
 import { copyBytes } from '../protocol/bytes.js';
 import {
   BusyError,
@@ -82,7 +84,15 @@ const ABORT_SHARE = 0.9;
 const RENEW_SHARE = 1 / 3;
 const BACKOFF_MS = { min: 10, max: 250 };
 const RETRY_MS = 50;
-const HEX = Array.from({ length: 256 }, (_, byte) => byte.toString(16).padStart(2, '0'));
+const SECRET_BYTES = 16;
+/** The label of an owner id leaves this much room for the secret. */
+const MAX_SECRET_LENGTH = 2 * SECRET_BYTES;
+
+/** The start of the owner ids of the client with that name. */
+const labelOf = memoize((name) => {
+  const length = MAX_OWNER_BYTES - MAX_SECRET_LENGTH - LABEL_END.length;
+  return name.replace(/[^ -~]/gu, '?').slice(0, length) + LABEL_END;
+});
 
 const TRANSIENT_ERRORS = [
   UnavailableError,
@@ -119,10 +129,7 @@ class Lease {
     this.deps = deps;
     this.name = name;
     this.ttlMs = ttlMs;
-    let secret = LABEL_END;
-    for (const byte of deps.random.bytes(16)) secret += HEX[byte];
-    const label = deps.name.replace(/[^ -~]/gu, '?');
-    this.#owner = label.slice(0, MAX_OWNER_BYTES - secret.length) + secret;
+    this.#owner = labelOf(deps.name) + toBase64Url(deps.random.bytes(SECRET_BYTES));
   }
 
   /** Short enough that a node which does not respond leaves time to ask another. */

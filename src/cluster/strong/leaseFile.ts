@@ -2,9 +2,10 @@
  * Where a node without a data directory notes its leases (`leaseLedger.ts`): one file for each
  * port, in the user's state directory. It need only outlast the process, so it is never synced.
  */
-import { appendFileSync, mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
+import { closeSync, mkdirSync, openSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { isAbsolute, join } from 'node:path';
+import { microtasks } from '../../base/coalesce.js';
 import { codeOf } from '../../base/errors.js';
 import type { LeaseFiles } from './leaseLedger.js';
 
@@ -16,7 +17,21 @@ function stateFolder(): string {
 
 export function systemLeaseFiles(ownPort: number, folderOf = stateFolder): LeaseFiles {
   const pathOf = (port: number): string => join(folderOf(), `leases-${port}`);
-  const append = (text: string): void => appendFileSync(pathOf(ownPort), text);
+  /** The grants of one batch share a descriptor. The next batch notices if the file has gone. */
+  let descriptor: number | undefined;
+  const closeFile = (): void => {
+    try {
+      if (descriptor !== undefined) closeSync(descriptor);
+    } catch {
+      // The descriptor is freed in any case, and a failing disk also fails the next append.
+    }
+    descriptor = undefined;
+  };
+  const append = (text: string): void => {
+    if (descriptor === undefined) microtasks.soon(closeFile);
+    descriptor ??= openSync(pathOf(ownPort), 'a');
+    writeFileSync(descriptor, text);
+  };
   return {
     ownPort,
     read(port) {
@@ -29,6 +44,7 @@ export function systemLeaseFiles(ownPort: number, folderOf = stateFolder): Lease
     },
     append,
     replace(text) {
+      closeFile();
       const path = pathOf(ownPort);
       mkdirSync(folderOf(), { recursive: true, mode: 0o700 });
       writeFileSync(`${path}.new`, text);

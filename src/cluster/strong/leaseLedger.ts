@@ -15,6 +15,7 @@ import { createHash } from 'node:crypto';
 import type { Clock } from '../../base/clock.js';
 import { messageOf } from '../../base/errors.js';
 import type { Logger } from '../../base/logger.js';
+import { memoize } from '../../base/memoize.js';
 import { LOCK_GRACE_MS } from '../../protocol/lock.js';
 
 /** All methods throw on an I/O error. */
@@ -54,8 +55,10 @@ const MIN_REWRITE_LINES = 4096;
 /** A token adds its log index to the time, which is less than this for 4 * 10^9 entries. */
 const TOKEN_MARGIN_MS = 1_000;
 
-const digestOf = (text: string): string =>
-  createHash('sha256').update(text, 'latin1').digest('base64url').slice(0, 16);
+/** The grant and the release of a lock each need the digests of its key and owner. */
+const digestOf = memoize((text) =>
+  createHash('sha256').update(text, 'latin1').digest('base64url').slice(0, 16),
+);
 const lineOf = ({ key, owner, generation, wallMs, endMs }: Lease): string =>
   `${key} ${owner} ${generation} ${wallMs} ${endMs}\n`;
 

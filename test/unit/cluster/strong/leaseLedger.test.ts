@@ -1,5 +1,6 @@
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { setImmediate } from 'node:timers/promises';
 import { beforeEach, expect, it } from 'vitest';
 import { systemLeaseFiles } from '../../../../src/cluster/strong/leaseFile.js';
 import { LeaseLedger } from '../../../../src/cluster/strong/leaseLedger.js';
@@ -98,9 +99,11 @@ it('keeps its file small and free of names, and ignores a torn line', () => {
   expect(start().withholds('secret')).toBe(true);
 });
 
-it('writes its file again after the folder was removed', () => {
+it('writes its file again after the folder was removed', async () => {
   const { lease } = start();
   lease('job', MINUTE_MS);
+  lease('other', MINUTE_MS);
+  await setImmediate();
   rmSync(folder, { recursive: true });
   lease('job', MINUTE_MS);
   expect(start().withholds('job')).toBe(true);
