@@ -32,8 +32,10 @@ const KINDS = {
   purge: undefined,
   part: undefined,
 };
-/** The delay after a tick that found work. It lets changes accumulate into one message. */
+/** The delay after a tick that found several changes. It lets more accumulate into one message. */
 const BUSY_MS = 5;
+/** Single changes are sent at once. After so many, one delay shows whether they are frequent. */
+const MAX_UNDELAYED_TICKS = 16;
 /** Bounds the delay of a write whose thread died before it could wake the recorder. */
 const ASLEEP_MS = 500;
 const STARTING_MS = 1;
@@ -53,6 +55,9 @@ export class ChangeRecorder {
   #ticket = 0;
   #ticketMs = Number.NEGATIVE_INFINITY;
   #notifiedHead = 0;
+  /** The changes that were recorded since the readers were last notified. */
+  #newChanges = 0;
+  #undelayedTicks = 0;
 
   constructor(deps: ChangeRecorderDeps) {
     this.#deps = deps;
@@ -101,6 +106,7 @@ export class ChangeRecorder {
       if (kind === undefined) continue;
       const key = kind === CHANGE_CLEAR ? keyOfClear(feed.encoding) : feed.key();
       ring.append(kind, feed.version(), key);
+      this.#newChanges++;
     }
     ring.publish();
     ring.wakeIfAsleep();
@@ -130,8 +136,16 @@ export class ChangeRecorder {
       this.#notifiedHead = ring.head;
       ring.complete(ticket);
       ring.readerWakeups.notify();
-      this.#schedule(BUSY_MS);
-    } else this.#schedule(ring.sleepFlag.trySleep(this.#hasUnread) ? ASLEEP_MS : BUSY_MS);
+      const isSparse = !hasTickets && this.#newChanges === 1;
+      this.#newChanges = 0;
+      if (isSparse && ++this.#undelayedTicks % MAX_UNDELAYED_TICKS !== 0) this.#sleep();
+      else this.#schedule(BUSY_MS);
+    } else this.#sleep();
+  }
+
+  /** Until the next write, unless one has come meanwhile. */
+  #sleep(): void {
+    this.#schedule(this.#deps.ring.sleepFlag.trySleep(this.#hasUnread) ? ASLEEP_MS : BUSY_MS);
   }
 
   readonly #hasUnread = (): boolean => this.#feeds.some(({ position, head }) => position !== head);

@@ -88,6 +88,26 @@ test('records an edit of a large collection as a set', async () => {
   expect([rig.store.stats().trees.built, changes()]).toEqual([1, [[CHANGE_SET, 'list']]]);
 });
 
+test('records a single change at once, and lets frequent ones accumulate', async () => {
+  const { rig, ring, timers, start, changes } = setUp();
+  await start();
+  timers.advance(5);
+  const write = async (...keys: string[]): Promise<number> => {
+    const woken = new Promise<void>((resolve) =>
+      ring.writerWakeups.waitAsync(ring.writerWakeups.value, resolve),
+    );
+    for (const key of keys) rig.set(key, '');
+    ring.wakeWriter();
+    await woken;
+    await setImmediate();
+    return changes().length;
+  };
+  expect([await write('a'), await write('b'), await write('c', 'd')]).toEqual([1, 2, 4]);
+  expect(await write('e')).toBe(4);
+  timers.advance(5);
+  expect(changes()).toHaveLength(5);
+});
+
 test('completes the first ticket only when every lane has left its batch', async () => {
   const { store, ring, timers, start } = setUp();
   const isInBatch = vi.spyOn(store, 'isInBatch').mockReturnValue(true);
