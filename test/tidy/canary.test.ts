@@ -5,19 +5,12 @@
 import { describe, expect, it } from 'vitest';
 import { bannedCalls } from './rules/bannedCalls.js';
 import { bannedModules } from './rules/bannedModules.js';
-import {
-  noAny,
-  noDefaultExport,
-  noLeftovers,
-  noParallelDeclaration,
-  noSkippedTests,
-  noSpreadLiteral,
-} from './rules/language.js';
+import { noLeftovers, noParallelDeclaration, noSpreadLiteral } from './rules/language.js';
 import { folderCycles, importCycles, layering } from './rules/layers.js';
 import { linksResolve, mentionsResolve, oneTitle } from './rules/markdown.js';
 import { looseVersions, registryHosts } from './rules/packages.js';
 import { nodeOnlyImports, unreferenced } from './rules/reachable.js';
-import { fileLength, functionLength, lineLength } from './rules/size.js';
+import { functionLength, lineLength } from './rules/size.js';
 import { sectionsOf, wasmProblems } from './rules/wasm.js';
 import type { Rule } from './support/sources.js';
 
@@ -51,7 +44,6 @@ const bad: readonly (readonly [string, Rule, string, string])[] = [
   ['the core from a test', layering, 'test/unit/a.ts', "import { b } from '../../assembly/b.js';"],
   ['tests from workers', layering, 'workers/a.ts', "import { b } from '../test/b.js';"],
   ['a long line', lineLength, 'src/base/a.ts', 'x'.repeat(101)],
-  ['a long file', fileLength, 'src/base/a.ts', lines(701)],
   ['a long function', functionLength, 'src/a.ts', `function f() {\n${lines(69)}}`],
   ['a long test', functionLength, 'test/a.ts', `it('x', () => {\n${lines(69)}});`],
   ['the clock', bannedCalls, 'src/server/a.ts', 'const t = Date.now();'],
@@ -68,16 +60,11 @@ const bad: readonly (readonly [string, Rule, string, string])[] = [
   ['a socket', bannedModules, 'src/store/a.ts', "import { connect } from 'node:net';"],
   ['a file', bannedModules, 'src/protocol/a.ts', "import { readFileSync } from 'node:fs';"],
   ['a logger', bannedModules, 'src/server/a.ts', "import { pino } from 'pino';"],
-  ['any', noAny, 'src/a.ts', 'let a: any;'],
-  ['any in a cast', noAny, 'src/a.ts', 'f(a as any);'],
-  ['a default export', noDefaultExport, 'src/a.ts', 'export default function f() {}'],
-  ['a default value', noDefaultExport, 'src/a.ts', 'export default 7;'],
   ['a spread object literal', noSpreadLiteral, 'src/a.ts', 'f({ ...{ a, b }, c });'],
   ['a parallel declaration', noParallelDeclaration, 'src/a.ts', 'const [a, b] = [x, y];'],
-  ['a focused test', noSkippedTests, 'test/a.ts', "it.only('x', f);"],
-  ['a skipped suite', noSkippedTests, 'test/a.ts', "describe.skip('x', f);"],
   ['a leftover marker', noLeftovers, 'src/a.ts', `// ${marker}: later`],
   ['a suppressed check', noLeftovers, 'src/a.ts', `// @ts-${'ignore'}`],
+  ['a skipped table of tests', noLeftovers, 'test/a.ts', `it.${'skip'}.each([1])('x', f);`],
   ['two titles', oneTitle, 'a.md', '# One\n\n# Two\n'],
   ['no title', oneTitle, 'a.md', '```\n# not a title\n```\n'],
   ['a link to a missing file', linksResolve, 'docs/a.md', '[x](absent.md)'],
@@ -93,7 +80,6 @@ const good: readonly (readonly [string, Rule, string, string])[] = [
   ['the core itself', layering, 'assembly/table/a.ts', "import { b } from '../base/b';"],
   ['anything in a test', layering, 'test/unit/a.ts', "import { b } from '../../src/server/b.js';"],
   ['a line at the limit', lineLength, 'src/a.ts', 'é'.repeat(100)],
-  ['a file at the limit', fileLength, 'src/a.ts', lines(700)],
   ['a function at the limit', functionLength, 'src/a.ts', `function f() {\n${lines(68)}}`],
   ['a long describe block', functionLength, 'test/a.ts', `describe('x', () => {\n${lines(99)}});`],
   ['the clock in clock.ts', bannedCalls, 'src/base/clock.ts', 'Date.now()'],
@@ -107,12 +93,9 @@ const good: readonly (readonly [string, Rule, string, string])[] = [
     "import { connect } from 'node:net';",
   ],
   ['a logger type', bannedModules, 'src/server/a.ts', "import type { Logger } from 'pino';"],
-  ['the word any', noAny, 'src/a.ts', "// any\nconst any = 'any';"],
   ['a spread variable', noSpreadLiteral, 'src/a.ts', 'f({ ...a, b });'],
   ['a swap', noParallelDeclaration, 'src/a.ts', '[a, b] = [b, a];'],
   ['a destructured list', noParallelDeclaration, 'src/a.ts', 'const [a, b] = [...x, y];'],
-  ['a default clause', noDefaultExport, 'src/a.ts', 'switch (a) { default: f(); }'],
-  ['a test', noSkippedTests, 'test/a.ts', "it('x', f); it.each([1])('y', f);"],
   ['a similar word', noLeftovers, 'src/a.ts', `// ${marker}S and hackers`],
   ['one title', oneTitle, 'a.md', '# One\n\n```sh\n# a comment\n```\n'],
   ['good mentions', mentionsResolve, 'a.yml', '# docs/README.md, https://example.org/docs/a.md'],

@@ -1,20 +1,7 @@
-/** Rules that ban TypeScript constructs and leftover markers. */
+/** Bans TypeScript constructs and leftover markers for which Biome has no rule. */
 import ts from 'typescript';
 import type { Finding, Source } from '../support/sources.js';
 import { at, nodesOf } from '../support/syntax.js';
-
-export function noAny(source: Source): Finding[] {
-  return nodesOf(source)
-    .filter((node) => node.kind === ts.SyntaxKind.AnyKeyword)
-    .map((node) => at(source, node, 'any: use a specific type, or unknown with a check'));
-}
-
-export function noDefaultExport(source: Source): Finding[] {
-  return nodesOf(source)
-    .filter((node) => ts.isExportAssignment(node) || node.kind === ts.SyntaxKind.DefaultKeyword)
-    .filter((node) => !ts.isDefaultClause(node))
-    .map((node) => at(source, node, 'default export: use a named export'));
-}
 
 export function noSpreadLiteral(source: Source): Finding[] {
   return nodesOf(source)
@@ -36,17 +23,13 @@ export function noParallelDeclaration(source: Source): Finding[] {
     .map((node) => at(source, node, 'destructured array literal: declare each variable by itself'));
 }
 
-export function noSkippedTests(source: Source): Finding[] {
-  return nodesOf(source)
-    .filter(ts.isPropertyAccessExpression)
-    .filter((node) => /^(describe|it|test)\b.*\.(only|skip|todo)$/s.test(node.getText()))
-    .map((node) => at(source, node, `${node.getText()}: remove the modifier, or delete the test`));
-}
-
 const MARKERS = new RegExp(
   `\\b(${['TO' + 'DO', 'FIX' + 'ME', 'X' + 'XX', 'HA' + 'CK'].join('|')})\\b`,
 );
-const SUPPRESSIONS = new RegExp(`@ts-${'ignore'}|@ts-${'nocheck'}|biome-${'ignore'}-all`);
+/** The last two are skipped tests that Biome overlooks. */
+const SUPPRESSIONS = new RegExp(
+  `@ts-${'ignore'}|@ts-${'nocheck'}|biome-${'ignore'}-all|\\.todo\\(|\\.skip\\.\\w+\\(`,
+);
 
 export function noLeftovers(source: Source): Finding[] {
   return source.text.split('\n').flatMap((line, index) => {

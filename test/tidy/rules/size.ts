@@ -1,10 +1,9 @@
-/** Length limits for lines, files and functions. */
+/** Length limits for lines and functions. */
 import ts from 'typescript';
 import type { Finding, Source } from '../support/sources.js';
 import { at, linesSpanned, nodesOf } from '../support/syntax.js';
 
 const LINE_CHARS = 100;
-const FILE_LINES = 700;
 const FUNCTION_LINES = 70;
 
 export function lineLength(source: Source): Finding[] {
@@ -13,11 +12,6 @@ export function lineLength(source: Source): Finding[] {
     if (chars <= LINE_CHARS) return [];
     return [`${source.path}:${index + 1} ${chars} characters: break the line at ${LINE_CHARS}`];
   });
-}
-
-export function fileLength({ path, text }: Source): Finding[] {
-  const lines = text.split('\n').length - 1;
-  return lines <= FILE_LINES ? [] : [`${path}:1 ${lines} lines: split it by concept`];
 }
 
 /** A `describe` callback only lists tests, so it is exempt. */
