@@ -5,7 +5,8 @@
 #   scripts/generateThrift.sh [FOLDER]
 #
 # Replaces gen-nodejs/ and gen-py/ in FOLDER, by default examples/thrift. The pinned compiler is
-# installed from conda-forge on first use, which needs micromamba.
+# installed from conda-forge on first use, which needs micromamba. Only gen-nodejs/ is committed,
+# because the type check and `npm test` use it, and must run with Node alone.
 set -euo pipefail
 
 readonly VERSION=0.22.0

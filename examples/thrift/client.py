@@ -1,5 +1,6 @@
 """Uses Orlop over Thrift. With `pip install thrift` or Debian's python3-thrift:
 
+    thrift --gen py ../../schemas/thrift/orlop.thrift    # or: npm run generate -- thrift
     orlop serve --thrift-port 7703
     python3 client.py 127.0.0.1 7703
 

@@ -20,10 +20,12 @@ found: true false
 error: NOT_A_NUMBER
 `;
 
+const generated = tempDir();
 let server: TestServer;
 let port: string;
 
 beforeAll(async () => {
+  await run(packageFile('scripts', 'generateThrift.sh'), generated);
   const environment = { ORLOP_AUTH_TOKEN: TOKEN };
   server = await startServer({ flags: ['--thrift-port', '0'], environment });
   port = String(server.thriftPort);
@@ -32,7 +34,8 @@ beforeAll(async () => {
 afterAll(() => server.stop());
 
 async function run(file: string, ...args: string[]): Promise<string> {
-  const env = { ...process.env, ORLOP_TOKEN: TOKEN, PYTHONDONTWRITEBYTECODE: '1' };
+  const python = { PYTHONPATH: join(generated, 'gen-py'), PYTHONDONTWRITEBYTECODE: '1' };
+  const env = { ...process.env, ORLOP_TOKEN: TOKEN, ...python };
   return (await promisify(execFile)(file, args, { cwd: EXAMPLES, env, timeout: 600_000 })).stdout;
 }
 
@@ -61,8 +64,5 @@ it('runs the TypeScript example', async () => {
 });
 
 it('has generated code that is current: npm run generate -- thrift', async () => {
-  const folder = tempDir();
-  await run(packageFile('scripts', 'generateThrift.sh'), folder);
-  for (const name of ['gen-nodejs', 'gen-py'])
-    expect(await run('diff', '-r', '-x', '__pycache__', name, join(folder, name))).toBe('');
+  expect(await run('diff', '-r', 'gen-nodejs', join(generated, 'gen-nodejs'))).toBe('');
 });

@@ -1,12 +1,10 @@
 """Calls every method with Apache's Python client: thriftClient.py PORT TOKEN PROTOCOL."""
 import sys
-from pathlib import Path
 
 from thrift.protocol import TBinaryProtocol, TCompactProtocol
 from thrift.Thrift import TApplicationException, TMessageType
 from thrift.transport import TSocket, TTransport
 
-sys.path.insert(0, str(Path(__file__).parents[2] / "examples/thrift/gen-py"))
 from orlop import Cache
 from orlop.ttypes import *
 

@@ -1,1 +1,0 @@
-__all__ = ['ttypes', 'constants', 'Cache']
