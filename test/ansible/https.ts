@@ -7,14 +7,9 @@ import { get } from 'node:https';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import type { TLSSocket } from 'node:tls';
+import type { ClientTls } from '../e2e/support/certificates.js';
 import { SECRETS_DIR, viewSecret } from './control.js';
 import { addressOf, type Host } from './hosts.js';
-
-interface ClientTls {
-  readonly ca: string;
-  readonly cert?: string;
-  readonly key?: string;
-}
 
 interface Response {
   readonly status: number | undefined;

@@ -5,9 +5,11 @@ import { CONSISTENCY_LEVELS } from '../../src/protocol/consistencyLevel.js';
 import { KEYSPACE_COMMANDS } from '../../src/redis/engine/commandTable.js';
 import { JOINS } from '../../src/redis/port/splitBatch.js';
 import { NO_FAULTS } from '../e2e/support/cluster.js';
-import { startServer, type TestServer } from '../e2e/support/server.js';
+import type { TestServer } from '../e2e/support/server.js';
+import { startTemporaryServer } from '../e2e/support/temporaryServer.js';
 import { TestCluster } from '../e2e/support/testCluster.js';
 import { randomHyperLogLog } from '../support/hyperLogLogs.js';
+import { openClient } from '../support/openClient.js';
 import { startRedis } from '../support/redisServer.js';
 import {
   encodeCommand,
@@ -91,8 +93,7 @@ async function connectBoth(port: number, run: Omit<Run, 'count'>) {
   const { version, hasTrees, isTracking, events } = run;
   const redis = await startRedis([...COMPACT, ...PROMPT_TIMEOUTS]);
   onTestFinished(() => redis.stop());
-  const orlop = await RespClient.connect(port, version);
-  onTestFinished(() => orlop.close());
+  const orlop = await openClient(port, version);
   const reference = await RespClient.connect(redis.port, version);
   const takers = events
     ? await Promise.all([
@@ -168,9 +169,7 @@ async function compare(port: number, run: Run): Promise<Set<string>> {
 }
 
 async function startNode(...flags: string[]): Promise<TestServer> {
-  const node = await startServer({ flags: ['--resp-port', '0', ...flags] });
-  onTestFinished(async () => void (await node.stop('SIGKILL')));
-  return node;
+  return startTemporaryServer({ flags: ['--resp-port', '0', ...flags] });
 }
 
 it.each([
@@ -293,8 +292,7 @@ describe('a node with a disk tier', () => {
       };
     const { expectSameReplies } = await connectBoth(node.respPort, { version: 3, hasTrees: false });
     const random = seededRandom(seed);
-    const client = await RespClient.connect(node.respPort);
-    onTestFinished(() => client.close());
+    const client = await openClient(node.respPort);
     for (let from = 0; from < POOLS; from += POOLS_PER_ROUND) {
       const draws = Array.from({ length: POOLS_PER_ROUND }, () => new Draw(random));
       for (const [n, draw] of draws.entries()) draw.renewKeys(`${from + n}.`);

@@ -1,7 +1,8 @@
 /** Runs the same stated behaviors of field expiry on Redis 8.8.0 and on Orlop. */
-import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { startServer } from '../e2e/support/server.js';
 import { expectBehavior, FIELD_BEHAVIORS } from '../support/fieldBehaviors.js';
+import { openClient } from '../support/openClient.js';
 import { startRedis } from '../support/redisServer.js';
 import { plainValue, RespClient } from '../support/respClient.js';
 import { subscribeToEvents } from './differential/events.js';
@@ -51,8 +52,7 @@ describe.each([
   });
 
   it('expiry invalidates a tracked key, and breaks WATCH', async () => {
-    const reader = await RespClient.connect(server.port, 3);
-    onTestFinished(() => reader.close());
+    const reader = await openClient(server.port, 3);
     await reader.call('client', 'tracking', 'on');
     await client.call('hset', 'tracked', 'a', 1, 'b', 2);
     await client.call('hpexpire', 'tracked', 1000, 'fields', 1, 'a');

@@ -1,6 +1,5 @@
 /** `orlop import` from real Redis servers. */
-import { once } from 'node:events';
-import { type AddressInfo, connect, createServer } from 'node:net';
+import { connect, createServer } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import { DatabaseMap } from '../../src/cli/import/databaseMap.js';
@@ -19,10 +18,12 @@ import { readText } from '../../src/protocol/text.js';
 import { OP_CALL } from '../../src/protocol/wire.js';
 import { makeAuthority, makeCertificate } from '../e2e/support/certificates.js';
 import { type CliOptions, orlop } from '../e2e/support/cli.js';
+import { fetchMetric } from '../e2e/support/documents.js';
 import { freePort } from '../e2e/support/ports.js';
 import { SecretFolder } from '../e2e/support/security.js';
 import { startServer, type TestServer } from '../e2e/support/server.js';
 import { TestCluster } from '../e2e/support/testCluster.js';
+import { listenInTest } from '../support/listen.js';
 import { type RedisServer, startRedis } from '../support/redisServer.js';
 import { RespClient, type RespCommand } from '../support/respClient.js';
 import { VARIANT } from '../support/tier.js';
@@ -177,10 +178,7 @@ describe('orlop import', () => {
       ['RPUSH', 'list', ...names, 'x'.repeat(20_000)],
       ['EXPIRE', 'list', 1000],
     ]);
-    const writes = async (): Promise<number> => {
-      const text = await (await fetch(`${node.httpUrl}/metrics`)).text();
-      return Number(/^orlop_store_operations_total.*"set".* (\d+)$/m.exec(text)?.[1]);
-    };
+    const writes = () => fetchMetric(node, /^orlop_store_operations_total.*"set"/);
     const before = await writes();
     for (const imported of [4, 0])
       expect(JSON.parse((await importFrom(redis.url)).stdout)).toMatchObject({ imported });
@@ -481,10 +479,8 @@ describe('orlop import', () => {
         server.write(text.replaceAll('keyspace', 'xxxxxxxx').replaceAll('MEMORY', 'XXXXXX')),
       );
       server.on('data', (text: string) => client.write(text.replace('standalone', mode), 'latin1'));
-    }).listen(0, '127.0.0.1');
-    onTestFinished(() => void relay.close());
-    await once(relay, 'listening');
-    const url = `redis://127.0.0.1:${(relay.address() as AddressInfo).port}`;
+    });
+    const url = `redis://127.0.0.1:${await listenInTest(relay)}`;
     const { code, stdout } = await importFrom(url, ['--max-size', '10kb']);
     expect([code, JSON.parse(stdout)]).toEqual([1, { imported: 2, skipped: { 'too large': 6 } }]);
     mode = 'sentinel  ';
@@ -494,9 +490,7 @@ describe('orlop import', () => {
 
   it('gives up on a source that does not reply', async () => {
     const silent = createServer((socket) => socket.resume().on('error', () => undefined));
-    await once(silent.listen(0, '127.0.0.1'), 'listening');
-    onTestFinished(() => void silent.close());
-    const { port } = silent.address() as AddressInfo;
+    const port = await listenInTest(silent);
     const result = await importFrom(`redis://127.0.0.1:${port}`, ['--timeout', '2s']);
     expect(result.stdout + result.stderr).toContain('no reply within 2000 ms');
     expect(result.code).toBe(3);
@@ -512,9 +506,7 @@ describe('orlop import', () => {
           for (const byte of text) await sleep(1, socket.write(byte));
         });
     });
-    await once(slow.listen(0, '127.0.0.1'), 'listening');
-    onTestFinished(() => void slow.close());
-    const url = new URL(`redis://127.0.0.1:${(slow.address() as AddressInfo).port}`);
+    const url = new URL(`redis://127.0.0.1:${await listenInTest(slow)}`);
     const options = { url, password: undefined, ca: undefined, timeoutMs: 30_000 };
     const connection = new RespConnection(options);
     await connection.opened;

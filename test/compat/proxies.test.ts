@@ -1,16 +1,15 @@
 /** A node behind the proxies of Debian. Each title names the version that showed the behavior. */
-import { spawn } from 'node:child_process';
-import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
 import { connect } from 'node:net';
 import { join } from 'node:path';
 import { Redis } from 'ioredis';
 import { createClient } from 'redis';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { ServerProcess } from '../../bench/lib/serverProcess.js';
+import { accepts } from '../../bench/lib/servers.js';
 import { freePort } from '../e2e/support/ports.js';
 import { startServer, type TestServer } from '../e2e/support/server.js';
 import { tempDir } from '../support/tempDir.js';
-import { waitFor } from '../support/waitFor.js';
 
 const HOST = '127.0.0.1';
 
@@ -30,18 +29,9 @@ async function startProxy(
   const [port, folder] = [await freePort(), tempDir()];
   const file = join(folder, 'proxy.conf');
   writeFileSync(file, configOf(port, folder));
-  const child = spawn(`/usr/sbin/${program}`, [...flags, file]);
-  onTestFinished(() => void child.kill('SIGKILL'));
-  let output = '';
-  child.stderr.on('data', (chunk) => (output += chunk));
-  const listening = waitFor(async () => {
-    const socket = connect(port, HOST);
-    await once(socket, 'connect');
-    socket.destroy();
-    return true;
-  });
-  if ((await Promise.race([listening, once(child, 'close')])) !== true)
-    throw new Error(`${program} exited:\n${output}`);
+  const proxy = new ServerProcess([`/usr/sbin/${program}`, ...flags, file], port);
+  onTestFinished(() => proxy.stop('SIGKILL'));
+  await proxy.waitUntil(() => accepts(port), 90_000);
   return port;
 }
 

@@ -10,6 +10,7 @@ import { packageFile } from '../../src/base/packageRoot.js';
 import { connect } from '../../src/client/index.js';
 import { request } from '../e2e/support/security.js';
 import { startServer, type TestServer } from '../e2e/support/server.js';
+import { outputOf } from '../support/programs.js';
 import { tempDir } from '../support/tempDir.js';
 
 const TOKEN = 'token-of-the-rest-clients-0123456789';
@@ -75,11 +76,7 @@ const env = { PATH: process.env.PATH, ORLOP_TOKEN: TOKEN };
 const folder = tempDir();
 let server: TestServer;
 
-async function run(file: string, ...args: string[]): Promise<string> {
-  const result = promisify(execFile)(file, args, { cwd: folder, env });
-  const { stdout } = await result.catch((error) => expect.fail(`${error.message}${error.stdout}`));
-  return stdout;
-}
+const run = (...command: string[]) => outputOf(command, { cwd: folder, env });
 
 beforeAll(async () => {
   server = await startServer({ environment: { ORLOP_AUTH_TOKEN: TOKEN } });

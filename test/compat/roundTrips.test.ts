@@ -8,7 +8,7 @@ import { keyspaceCommandOf } from '../../src/redis/engine/commandTable.js';
 import { orlop } from '../e2e/support/cli.js';
 import { startServer } from '../e2e/support/server.js';
 import { bytesOf, Inputs, KEY_NAMES } from '../model/support/redisFuzz/inputs.js';
-import { openClient } from '../support/blockedClients.js';
+import { openClient } from '../support/openClient.js';
 import { startRedis } from '../support/redisServer.js';
 import type { RespClient, RespCommand, RespFrame } from '../support/respClient.js';
 import { effort, replayLine, seed } from '../support/seed.js';

@@ -2,7 +2,8 @@
 import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import { WRONG_TYPE } from '../../src/protocol/resp/reply.js';
 import { startServer, type TestServer } from '../e2e/support/server.js';
-import { block, countBlocked, openClient } from '../support/blockedClients.js';
+import { block, countBlocked } from '../support/blockedClients.js';
+import { openClient } from '../support/openClient.js';
 import { type RedisServer, startRedis } from '../support/redisServer.js';
 import { RespClient, type RespValue } from '../support/respClient.js';
 import { subscribeToEvents } from './differential/events.js';

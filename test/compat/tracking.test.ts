@@ -2,7 +2,8 @@
  * Compares the invalidations for a client's own commands, and their places, with those of Redis.
  */
 import { expect, it, onTestFinished } from 'vitest';
-import { startServer } from '../e2e/support/server.js';
+import { startTemporaryServer } from '../e2e/support/temporaryServer.js';
+import { openClient } from '../support/openClient.js';
 import { startRedis } from '../support/redisServer.js';
 import { encodeCommand, RespClient } from '../support/respClient.js';
 
@@ -25,8 +26,7 @@ const CASES = SETUPS.flatMap((setup) =>
 
 /** The types of the replies, and the pushes among them, for each case. All are pipelined. */
 async function transcriptsOf(port: number): Promise<string[]> {
-  const client = await RespClient.connect(port, 3);
-  onTestFinished(() => client.close());
+  const client = await openClient(port, 3);
   await client.call('CLIENT', 'TRACKING', 'ON');
   const transcripts: string[] = [];
   for (const [n, text] of CASES.entries()) {
@@ -44,8 +44,7 @@ async function transcriptsOf(port: number): Promise<string[]> {
 it('invalidates what Redis does, at the same places', async () => {
   const redis = await startRedis();
   onTestFinished(() => redis.stop());
-  const node = await startServer({ flags: ['--resp-port', '0'] });
-  onTestFinished(async () => void (await node.stop('SIGKILL')));
+  const node = await startTemporaryServer({ flags: ['--resp-port', '0'] });
   // The stream of changes may start late, which is a flush.
   await (await RespClient.connect(node.respPort)).call('CLIENT', 'TRACKING', 'ON');
   expect(await transcriptsOf(node.respPort)).toEqual(await transcriptsOf(redis.port));

@@ -2,16 +2,14 @@
  * The Terraform module with a mocked provider, the CloudFormation template under cfn-lint, and the
  * inventories of both under real Ansible. Nothing here talks to AWS.
  */
-import { spawn } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
-import { once } from 'node:events';
 import { cpSync, mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { text } from 'node:stream/consumers';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { parse, stringify } from 'yaml';
 import { condaTools } from '../../bench/lib/condaTools.js';
 import { packageFile } from '../../src/base/packageRoot.js';
+import { outputOf } from '../support/programs.js';
 import { tempDir } from '../support/tempDir.js';
 import { AwsAccount } from './support/awsAccount.js';
 import { evaluateStack, TEMPLATE_FILE, type Values } from './support/cloudFormation.js';
@@ -34,17 +32,8 @@ const env = {
 };
 let tofuBin = '';
 
-/** Returns the standard output, or throws with all output if the command fails. */
-async function run(command: string, args: readonly string[], cwd = work): Promise<string> {
-  const child = spawn(command, args, { cwd, env, stdio: ['ignore', 'pipe', 'pipe'] });
-  const [[code], stdout, stderr] = await Promise.all([
-    once(child, 'close'),
-    text(child.stdout),
-    text(child.stderr),
-  ]);
-  if (code !== 0) throw new Error(`${command} ${args.join(' ')}: ${code}\n${stdout}${stderr}`);
-  return stdout;
-}
+const run = (program: string, args: readonly string[], cwd = work) =>
+  outputOf([program, ...args], { cwd, env });
 
 const tofu = (command: string, cwd = module): Promise<string> =>
   run(join(tofuBin, 'tofu'), [...command.split(' '), '-no-color'], cwd);

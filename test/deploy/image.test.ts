@@ -3,9 +3,9 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from 'vitest';
 import { packageFile } from '../../src/base/packageRoot.js';
+import { execute } from '../support/programs.js';
 import { tempDir } from '../support/tempDir.js';
 import { composeServices, recipeServices, runFlags, type Service } from './support/compose.js';
-import { execute } from './support/execute.js';
 import {
   buildImage,
   IMAGE,

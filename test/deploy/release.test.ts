@@ -6,8 +6,8 @@ import { parse } from 'yaml';
 import { condaTools } from '../../bench/lib/condaTools.js';
 import { packageFile } from '../../src/base/packageRoot.js';
 import { VERSION } from '../../src/base/version.js';
+import { execute } from '../support/programs.js';
 import { tempDir } from '../support/tempDir.js';
-import { execute } from './support/execute.js';
 
 const SOURCE = 'https://example.com/owner/orlop';
 const IMAGE = 'registry.example.com/owner/orlop';

@@ -14,7 +14,8 @@ import { type Transaction, transactionRequest } from '../../src/protocol/transac
 import * as wire from '../../src/protocol/wire.js';
 import { SERVER_COMMANDS } from '../../src/redis/port/serverCommandTable.js';
 import { callRequest, outcomeOf } from '../support/calls.js';
-import { RespClient } from '../support/respClient.js';
+import { openClient } from '../support/openClient.js';
+import type { RespClient } from '../support/respClient.js';
 import { byTier } from '../support/tier.js';
 import { waitFor } from '../support/waitFor.js';
 import { NO_FAULTS } from './support/cluster.js';
@@ -452,8 +453,7 @@ describe('the server commands of the Redis port', () => {
   const isQueued = (row: Row): boolean => 'keys' in row || row.inTransaction === undefined;
 
   async function openAs(user: string, server = cluster.at(0)): Promise<RespClient> {
-    const client = await RespClient.connect(server.respPort);
-    onTestFinished(() => client.close());
+    const client = await openClient(server.respPort);
     expect(await client.raw('HELLO', 3, 'AUTH', 'default', keyOf(user))).toMatch(/^%/);
     return client;
   }

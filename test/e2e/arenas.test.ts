@@ -8,6 +8,7 @@ import { STATUS } from '../../src/protocol/status.js';
 import { OP_CLEAR, OP_DELETE, OP_GET, OP_INCR, OP_SET } from '../../src/protocol/wire.js';
 import { replayLine, seed } from '../support/seed.js';
 import { VARIANT, variants } from '../support/tier.js';
+import { fetchMetrics } from './support/documents.js';
 import { type DecodedResponse, get, RawSocket, set } from './support/rawSocket.js';
 import { startServer, type TestServer } from './support/server.js';
 
@@ -24,9 +25,6 @@ function sample(metrics: string, name: string): number {
   const escaped = name.replace(/[{}"]/g, '\\$&');
   return Number(new RegExp(`^${escaped} (\\S+)$`, 'm').exec(metrics)?.[1] ?? Number.NaN);
 }
-
-const metricsOf = async (server: TestServer): Promise<string> =>
-  (await fetch(`${server.httpUrl}/metrics`)).text();
 
 /** A connection that uses its own keys and checks each response against a Map model. */
 class Writer {
@@ -180,7 +178,7 @@ describe.each(variants([3, 1]))('a node with %i arenas', (arenas) => {
     await cache.clear();
     await cache.setMany(Array.from({ length: 900 }, (_, n) => [`counted ${n}`, 'v']));
     await cache.close();
-    const metrics = await metricsOf(server);
+    const metrics = await fetchMetrics(server);
     const items = Array.from({ length: arenas }, (_, n) =>
       sample(metrics, `orlop_arena_items{arena="${n}"}`),
     );
@@ -208,7 +206,7 @@ test('a 9gb node uses three arenas and only touches the memory it needs', VARIAN
     expect(back instanceof Uint8Array && Buffer.compare(back, large)).toBe(0);
   }
   await cache.close();
-  const metrics = await metricsOf(server);
+  const metrics = await fetchMetrics(server);
   for (const home of [0, 1, 2]) {
     const count = homes.filter((each) => each === home).length;
     expect(sample(metrics, `orlop_arena_items{arena="${home}"}`)).toBe(count);

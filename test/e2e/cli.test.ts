@@ -9,6 +9,7 @@ import { VERSION } from '../../src/base/version.js';
 import { connect } from '../../src/client/index.js';
 import { SETTING_TOPICS } from '../../src/config/settings.js';
 import { openLoadingServer } from '../../src/server/listeners/loadingServer.js';
+import { listenInTest } from '../support/listen.js';
 import { tempDir } from '../support/tempDir.js';
 import { type CliOptions, type CliResult, orlop } from './support/cli.js';
 import { PortForwarder } from './support/portForwarder.js';
@@ -305,13 +306,9 @@ describe('connecting to a node', () => {
   });
 
   it('exits with 3 after the timeout if the server never responds', async () => {
-    const silentServer = createServer(() => undefined);
-    await new Promise<void>((resolve) => silentServer.listen(0, '127.0.0.1', resolve));
-    const address = silentServer.address();
-    const port = typeof address === 'object' ? address?.port : 0;
+    const port = await listenInTest(createServer(() => undefined));
     const silent = await run(['get', 'x', '--url', `ws://127.0.0.1:${port}`, '--timeout', '300ms']);
     expect(silent.code).toBe(3);
-    silentServer.close();
   });
 
   it('waits for a slow node among several addresses', async () => {

@@ -1,7 +1,7 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { createServer as createHttpServer } from 'node:http';
-import { type AddressInfo, createServer, type Server, type Socket } from 'node:net';
+import { createServer, type Socket } from 'node:net';
 import { afterEach, describe, expect, test } from 'vitest';
 import { packageFile } from '../../src/base/packageRoot.js';
 import {
@@ -11,7 +11,9 @@ import {
   connect,
   OrlopError,
 } from '../../src/client/index.js';
+import { listenInTest } from '../support/listen.js';
 import { tempDir } from '../support/tempDir.js';
+import { waitFor } from '../support/waitFor.js';
 import { SLOW_SUITE_LISTENERS } from './support/listeners.js';
 import { freePort } from './support/ports.js';
 import { startServer } from './support/server.js';
@@ -37,23 +39,6 @@ async function errorOf(promise: Promise<unknown>): Promise<{ error: unknown; too
     (reason: unknown) => reason,
   );
   return { error, tookMs: performance.now() - startMs };
-}
-
-async function until(
-  condition: () => boolean | Promise<boolean>,
-  timeoutMs = 60_000,
-): Promise<void> {
-  const endMs = performance.now() + timeoutMs;
-  while (!(await condition())) {
-    if (performance.now() > endMs) throw new Error('timed out waiting for the condition');
-    await sleep(20);
-  }
-}
-
-async function listening(server: Server): Promise<number> {
-  server.listen(0, '127.0.0.1');
-  await once(server, 'listening');
-  return (server.address() as AddressInfo).port;
 }
 
 describe('without a reachable node', () => {
@@ -89,7 +74,7 @@ describe('without a reachable node', () => {
     const web = createHttpServer((_, reply) => reply.writeHead(404).end());
     for (const server of [silent, garbage, web]) {
       const events: ClientEvent[] = [];
-      const client = open(`ws://127.0.0.1:${await listening(server)}`, {
+      const client = open(`ws://127.0.0.1:${await listenInTest(server)}`, {
         timeoutMs: 3000,
         connectTimeoutMs: 100,
         onEvent: (event) => events.push(event),
@@ -157,7 +142,7 @@ describe.each(SLOW_SUITE_LISTENERS)('when a node fails ($name)', ({ flags }) => 
       expect(tookMs).toBeLessThan(4000);
     }
     server.process.kill('SIGCONT');
-    await until(async () => (await errorOf(client.get('k'))).error === undefined);
+    await waitFor(() => client.get('k'));
     expect(await client.get('k', { timeoutMs: 20_000 })).toBe('v');
     await server.stop();
   });
@@ -177,7 +162,7 @@ describe.each(SLOW_SUITE_LISTENERS)('when a node fails ($name)', ({ flags }) => 
         count(error === undefined ? 'OK' : (error as OrlopError).code);
       }
     });
-    await until(() => (codes.get('OK') ?? 0) > 20);
+    await expect.poll(() => codes.get('OK') ?? 0).toBeGreaterThan(20);
     expect(await server.stop()).toEqual({ code: 0, signal: null });
     await sleep(50);
     calling = false;

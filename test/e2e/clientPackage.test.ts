@@ -1,5 +1,4 @@
 /** Tests `@orlop/client` as a user gets it: packed, and installed into a fresh application. */
-import { execFile } from 'node:child_process';
 import {
   existsSync,
   mkdirSync,
@@ -11,14 +10,15 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { join } from 'node:path';
-import { promisify } from 'node:util';
-import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { packageFile, packageRoot } from '../../src/base/packageRoot.js';
 import * as source from '../../src/client/index.js';
+import { outputOf } from '../support/programs.js';
 import { tempDir } from '../support/tempDir.js';
 import { VARIANT } from '../support/tier.js';
 import { makeAuthority, makeCertificate, writeCertificate } from './support/certificates.js';
 import { plainEnvironment, startServer, type TestServer } from './support/server.js';
+import { startTemporaryServer } from './support/temporaryServer.js';
 
 const NODE = process.env.ORLOP_TEST_NODE ?? process.execPath;
 const SCENARIO = JSON.stringify(packageFile('test', 'e2e', 'support', 'fakeTimersScenario.cjs'));
@@ -29,16 +29,8 @@ const folder = tempDir();
 const application = join(folder, 'application');
 let server: TestServer;
 
-/** Resolves to the standard output. Rejects with all output if the command fails. */
-async function run(command: string[], cwd = application, variables = {}): Promise<string> {
-  const [file = '', ...args] = command;
-  const env = { ...plainEnvironment(), NO_COLOR: '1', ...variables };
-  try {
-    return (await promisify(execFile)(file, args, { cwd, env })).stdout;
-  } catch (error) {
-    throw new Error(`${error}\n${(error as { stdout?: string }).stdout}`);
-  }
-}
+const run = (command: string[], cwd = application, variables = {}) =>
+  outputOf(command, { cwd, env: { ...plainEnvironment(), NO_COLOR: '1', ...variables } });
 
 function write(name: string, text: string): string {
   writeFileSync(join(application, name), text);
@@ -249,8 +241,7 @@ describe('the installed client', () => {
       ...writeCertificate(folder, 'node', own),
       ...['--tls-ca', join(application, write('ca.pem', tls.ca)), '--tls-client-auth', 'required'],
     ];
-    const secure = await startServer({ flags, tls });
-    onTestFinished(async () => void (await secure.stop('SIGKILL')));
+    const secure = await startTemporaryServer({ flags, tls });
     const named = `wss://localhost:${secure.port}`;
     const cases = [
       [named, tls, /^connected$/],

@@ -8,6 +8,7 @@ import { seededRandom } from '../../src/base/random.js';
 import { OP_PING, OP_SET } from '../../src/protocol/wire.js';
 import { VARIANT } from '../support/tier.js';
 import { CanaryClient } from './support/canaryClient.js';
+import { fetchMetric } from './support/documents.js';
 import { SLOW_SUITE_LISTENERS } from './support/listeners.js';
 import { frameOf, get, hello, RawSocket, set, webSocketHeader } from './support/rawSocket.js';
 import { type ServerOptions, startServer, type TestServer } from './support/server.js';
@@ -18,20 +19,6 @@ const pause = (ms: number): Promise<void> => new Promise((resolve) => setTimeout
 function residentMiB(server: TestServer): number {
   const status = readFileSync(`/proc/${server.pid}/status`, 'utf8');
   return Number(/VmRSS:\s+(\d+)/.exec(status)?.[1]) / 1024;
-}
-
-async function metric(server: TestServer, name: string): Promise<number> {
-  const page = await (await fetch(`${server.httpUrl}/metrics`)).text();
-  const line = page.split('\n').find((line) => line.startsWith(`${name} `));
-  return Number(line?.split(' ')[1]);
-}
-
-async function until(condition: () => Promise<boolean>): Promise<void> {
-  const end = Date.now() + 60_000;
-  while (!(await condition())) {
-    if (Date.now() > end) throw new Error('timed out waiting for the condition');
-    await pause(50);
-  }
 }
 
 /** Whether the node still has the socket open. The kernel may keep sending after it is closed. */
@@ -121,7 +108,7 @@ describe.each(SLOW_SUITE_LISTENERS)('limits ($name)', ({ flags }) => {
     stalled.stream.pause();
     for (let id = 0; id < 400; id++) stalled.send(get(id, 'big'));
     const slow = 'orlop_connections_refused_total{cause="slow_reader"}';
-    await until(async () => (await metric(node, slow)) === 1);
+    await expect.poll(() => fetchMetric(node, slow)).toBe(1);
     expect(residentMiB(node) - before).toBeLessThan(60);
     await canary.stop();
     stalled.socket.terminate();
@@ -136,12 +123,12 @@ describe.each(SLOW_SUITE_LISTENERS)('limits ($name)', ({ flags }) => {
     stalled.stream.pause();
     for (let id = 0; id < 40; id++) stalled.send(get(id, 'big'));
     const slow = 'orlop_connections_refused_total{cause="slow_reader"}';
-    await until(async () => (await metric(node, slow)) === 1);
+    await expect.poll(() => fetchMetric(node, slow)).toBe(1);
     // The client reads a little more and then stalls for good.
     const enough = stalled.stream.bytesRead + 3 * MIB;
     stalled.stream.on('data', () => stalled.stream.bytesRead > enough && stalled.stream.pause());
     stalled.stream.resume();
-    await until(async () => !(await isOpenOnServer(node, stalled.stream)));
+    await expect.poll(() => isOpenOnServer(node, stalled.stream)).toBe(false);
     expect((await idle.request(get(1, 'k'))).status).toBe(1);
     stalled.socket.terminate();
     await idle.close();
@@ -188,7 +175,7 @@ describe.each(SLOW_SUITE_LISTENERS)('limits ($name)', ({ flags }) => {
     for (let sent = 0; sent < 40 * MIB && stalled.socket.readyState === 1; sent += frame.length) {
       stalled.socket.send(frame);
     }
-    await until(async () => (await metric(node, pipelined)) === 1);
+    await expect.poll(() => fetchMetric(node, pipelined)).toBe(1);
     stalled.stream.resume();
     expect([1006, 4413]).toContain((await stalled.closed).code);
     await canary.stop();
@@ -253,13 +240,13 @@ describe.each(SLOW_SUITE_LISTENERS)('limits ($name)', ({ flags }) => {
       const batch = Array.from({ length: 250 }, () => bareSocket(node.port));
       sockets.push(...(await Promise.all(batch)));
     }
-    expect(await metric(node, 'orlop_connections')).toBe(10_001);
+    expect(await fetchMetric(node, 'orlop_connections')).toBe(10_001);
     expect(residentMiB(node) - before).toBeLessThan(400);
     const late = await RawSocket.connect(node.url);
     expect((await late.request({ id: 1, opcode: OP_SET, key: 'k', value: 'v' })).status).toBe(0);
     await late.close();
     for (const socket of sockets) socket.destroy();
-    await until(async () => (await metric(node, 'orlop_connections')) === 1);
+    await expect.poll(() => fetchMetric(node, 'orlop_connections')).toBe(1);
     await canary.stop();
   });
 });
@@ -276,8 +263,8 @@ describe.concurrent('an HTTP connection', () => {
       const stalled = connect(server.port, '127.0.0.1').pause();
       stalled.on('error', () => {});
       stalled.write('GET /v1/keys/big HTTP/1.1\r\nhost: localhost\r\n\r\n');
-      await until(() => isOpenOnServer(server, stalled));
-      await until(async () => !(await isOpenOnServer(server, stalled)));
+      await expect.poll(() => isOpenOnServer(server, stalled)).toBe(true);
+      await expect.poll(() => isOpenOnServer(server, stalled)).toBe(false);
       stalled.destroy();
       await server.stop();
     },

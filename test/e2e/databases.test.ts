@@ -9,7 +9,8 @@ import { beforeAll, beforeEach, expect, it, onTestFinished } from 'vitest';
 import { messageOf } from '../../src/base/errors.js';
 import { type Client, type ClientOptions, connect } from '../../src/client/index.js';
 import type { StatusDocument } from '../../src/protocol/http/clusterDocuments.js';
-import { RespClient } from '../support/respClient.js';
+import { openClient } from '../support/openClient.js';
+import type { RespClient } from '../support/respClient.js';
 import { tempDir } from '../support/tempDir.js';
 import { clientOn, types } from '../support/thriftClient.js';
 import { waitFor } from '../support/waitFor.js';
@@ -53,8 +54,7 @@ function open(database: number, options: ClientOptions = {}): Client {
 }
 
 async function redis(database: number, user = 'root'): Promise<RespClient> {
-  const client = await RespClient.connect(node(1).respPort);
-  onTestFinished(() => client.close());
+  const client = await openClient(node(1).respPort);
   await client.call('AUTH', user, keyOf(user));
   expect(await client.call('SELECT', database)).toBe('OK');
   return client;

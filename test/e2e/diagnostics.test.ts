@@ -1,9 +1,8 @@
 /** The diagnostic routes and commands, on three nodes with two copies of each key. */
 
-import { once } from 'node:events';
-import { type AddressInfo, createServer } from 'node:net';
+import { createServer } from 'node:net';
 import { setTimeout as wait } from 'node:timers/promises';
-import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { connect } from '../../src/client/index.js';
 import type {
   ByNode,
@@ -11,6 +10,7 @@ import type {
   KeyPage,
   PrefixPage,
 } from '../../src/protocol/http/diagnostics.js';
+import { listenInTest } from '../support/listen.js';
 import { waitFor } from '../support/waitFor.js';
 import { orlop } from './support/cli.js';
 import { keyOf, request, SecretFolder, usersFile } from './support/security.js';
@@ -126,9 +126,7 @@ it('orlop monitor stays with the address that has answered', async () => {
     attempts++;
     socket.resetAndDestroy();
   });
-  await once(broken.listen(0, '127.0.0.1'), 'listening');
-  onTestFinished(() => void broken.close());
-  const urls = `ws://127.0.0.1:${(broken.address() as AddressInfo).port},${cluster.at(0).url}`;
+  const urls = `ws://127.0.0.1:${await listenInTest(broken)},${cluster.at(0).url}`;
   // The first poll only subscribes, so a request takes at least two.
   const { code } = await monitorReads(urls, '--count', '1');
   expect({ code, attempts }).toEqual({ code: 0, attempts: 1 });

@@ -7,12 +7,15 @@ import type { KeyPage } from '../../src/protocol/http/diagnostics.js';
 import { jsonElements } from '../../src/protocol/packed.js';
 import { STATUS } from '../../src/protocol/status.js';
 import { TYPE_EXPIRING_HASH } from '../../src/protocol/wire.js';
-import { RespClient } from '../support/respClient.js';
+import { openClient } from '../support/openClient.js';
+import type { RespClient } from '../support/respClient.js';
 import { useTempDir } from '../support/tempDir.js';
 import { VARIANT, variants } from '../support/tier.js';
 import { orlop } from './support/cli.js';
+import { fetchJson } from './support/documents.js';
 import { get, RawSocket } from './support/rawSocket.js';
-import { startServer, type TestServer } from './support/server.js';
+import type { TestServer } from './support/server.js';
+import { startTemporaryServer } from './support/temporaryServer.js';
 import { TestCluster } from './support/testCluster.js';
 
 const RESP = ['--resp-port', '0'];
@@ -23,20 +26,10 @@ const KEPT = [
 ];
 const temp = useTempDir();
 
-async function connect(server: TestServer): Promise<RespClient> {
-  const client = await RespClient.connect(server.respPort);
-  onTestFinished(() => client.close());
-  return client;
-}
-
 async function start(...flags: string[]): Promise<[TestServer, RespClient]> {
-  const server = await startServer({ flags: [...RESP, ...flags] });
-  onTestFinished(async () => void (await server.stop('SIGKILL')));
-  return [server, await connect(server)];
+  const server = await startTemporaryServer({ flags: [...RESP, ...flags] });
+  return [server, await openClient(server.respPort)];
 }
-
-const getJson = async ({ httpUrl }: TestServer, path: string): Promise<unknown> =>
-  (await fetch(httpUrl + path)).json();
 
 /** Writes the fields of `KEPT`, and enough for a tree that expire after `ttlMs`. */
 async function fill(redis: RespClient, key: string, ttlMs: number): Promise<void> {
@@ -75,10 +68,10 @@ it('removes unread fields, also after a crash, and shows the others to every cli
   const headers = { 'content-type': 'application/json' };
   const edit = await fetch(`${server.httpUrl}/v1/collections/h`, { method: 'POST', headers, body });
   expect(edit.status).toBe(204);
-  const page = await getJson(server, '/v1/collections/h');
+  const page = await fetchJson(server, '/v1/collections/h');
   expect(page).toEqual({ type: 'hash', length: 2, elements: KEPT });
-  expect(await getJson(server, '/v1/meta/h')).toMatchObject({ type: 'hash', length: 2 });
-  const { keys } = (await getJson(server, '/v1/keys?details=true&type=hash')) as KeyPage;
+  expect(await fetchJson(server, '/v1/meta/h')).toMatchObject({ type: 'hash', length: 2 });
+  const { keys } = (await fetchJson(server, '/v1/keys?details=true&type=hash')) as KeyPage;
   expect(keys.map(({ type }) => type)).toEqual(['hash', 'hash']);
   expect(await redis.call('SCAN', 0, 'MATCH', 'h', 'TYPE', 'hash')).toEqual(['0', ['h']]);
   const { stdout } = await orlop(['get', 'h', '--json', '--url', server.url]);
@@ -100,7 +93,7 @@ it('removes the fields of hashes that are on the disk tier after a restart', VAR
   await stopped.stop('SIGTERM');
   const [server, redis] = await start(...flags);
   const list = async () =>
-    ((await getJson(server, '/v1/keys?details=true&limit=1000')) as KeyPage).keys;
+    ((await fetchJson(server, '/v1/keys?details=true&limit=1000')) as KeyPage).keys;
   const even = async () => (await list()).filter(({ key }) => Number(key) % 2 === 0);
   await expect.poll(even, { timeout: 40_000 }).toEqual([]);
   const onDisk = (await list()).find((key) => key.on_disk)?.key as string;
@@ -113,7 +106,7 @@ it.each(QUOTAS)('removes fields on all copies, also on one that was away, %s', a
   const flags = [...RESP, '--quota', quota, '--data-dir'];
   const cluster = await TestCluster.start((name) => [...flags, join(temp.root, name)]);
   await cluster.waitUntilReady();
-  const redis = await connect(cluster.at(0));
+  const redis = await openClient(cluster.at(0).respPort);
   const keys = Array.from({ length: 6 }, (_, n) => `h${n}`);
   for (const key of keys) await fill(redis, key, 1500);
   expect(await redis.call('WAIT', 2, 0)).toBe(2);

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { VIOLATIONS_FILE_ENV } from '../../src/base/invariant.js';
 import { takeViolations } from '../support/violations.js';
-import { fetchMetric } from './support/server.js';
+import { fetchMetric } from './support/documents.js';
 import { startTemporaryServer } from './support/temporaryServer.js';
 
 const METRIC = 'orlop_invariant_violations_total';

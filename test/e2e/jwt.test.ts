@@ -1,12 +1,11 @@
 /** JSON Web Tokens on a real node. The invalid ones follow RFC 8725. */
 import { constants, createHmac, generateKeyPairSync, type KeyObject, sign } from 'node:crypto';
-import { once } from 'node:events';
 import { createServer } from 'node:http';
-import type { AddressInfo } from 'node:net';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import { connect } from '../../src/client/index.js';
 import { STATUS } from '../../src/protocol/status.js';
 import { CLOSE_GOING_AWAY, CLOSE_UNAUTHENTICATED } from '../../src/protocol/wire.js';
+import { listenInTest } from '../support/listen.js';
 import { orlop } from './support/cli.js';
 import { hello, RawSocket, set } from './support/rawSocket.js';
 import { auditLines, request, SecretFolder, untilLogged } from './support/security.js';
@@ -240,10 +239,8 @@ it('keys from a URL are cached, and an outage is not reported as a wrong token',
   const provider = createServer((_, response) => {
     fetches++;
     response.writeHead(status).end(JSON.stringify(JWKS));
-  }).listen(0, '127.0.0.1');
-  await once(provider, 'listening');
-  onTestFinished(() => void provider.close());
-  const url = `http://127.0.0.1:${(provider.address() as AddressInfo).port}/keys`;
+  });
+  const url = `http://127.0.0.1:${await listenInTest(provider)}/keys`;
   const node = await startServer({
     flags: [...FLAGS, '--jwt-jwks-url', url, '--jwt-roles-claim', 'realm.roles', '--threads', '1'],
   });

@@ -3,7 +3,8 @@ import { once } from 'node:events';
 import { connect as connectSocket } from 'node:net';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import { type Client, connect } from '../../src/client/index.js';
-import { plainValue, RespClient } from '../support/respClient.js';
+import { openClient } from '../support/openClient.js';
+import { plainValue, type RespClient } from '../support/respClient.js';
 import { clientOn, types } from '../support/thriftClient.js';
 import { GrpcClient, orlopStatusOf } from './support/grpcClient.js';
 import { keyOf, SecretFolder, usersFile } from './support/security.js';
@@ -138,8 +139,7 @@ it('a JSON reply has a budget, and a transaction that has run is not refused for
 
 it('a large message reaches each pattern, and costly patterns end their connection', async () => {
   const subscriber = async (user: string, ...patterns: string[]): Promise<RespClient> => {
-    const client = await RespClient.connect(server.respPort);
-    onTestFinished(() => client.close());
+    const client = await openClient(server.respPort);
     await client.call('AUTH', keyOf(user));
     for (const pattern of patterns) await client.call('PSUBSCRIBE', pattern);
     return client;

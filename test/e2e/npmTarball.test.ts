@@ -4,12 +4,13 @@ import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { isBuiltin } from 'node:module';
 import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
-import { beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { beforeAll, describe, expect, it } from 'vitest';
 import { packageFile } from '../../src/base/packageRoot.js';
 import { RespClient } from '../support/respClient.js';
 import { tempDir } from '../support/tempDir.js';
 import { unloadableAddons } from './support/addons.js';
-import { plainEnvironment, RPC_PORT_FLAGS, startServer } from './support/server.js';
+import { plainEnvironment, RPC_PORT_FLAGS } from './support/server.js';
+import { startTemporaryServer } from './support/temporaryServer.js';
 
 const MAX_INSTALL_MIB = 70;
 /** Static and dynamic imports, as the compiler and the bundler write them. */
@@ -136,8 +137,7 @@ describe('an install', () => {
 
   it('serves on all ports with threads and a data log, runs Lua, and imports', async () => {
     const flags = [...RPC_PORT_FLAGS, '--resp-port', '0', '--data-dir', join(project, 'data')];
-    const node = await startServer({ main, flags });
-    onTestFinished(async () => void (await node.stop('SIGKILL')));
+    const node = await startTemporaryServer({ main, flags });
     const get = async (path: string) => (await fetch(node.httpUrl + path)).text();
     expect(JSON.parse(await get('/v1/stats')).settings.threads).toBeGreaterThan(0);
     expect(await get('/metrics')).toContain('orlop_');
@@ -157,8 +157,7 @@ describe('an install', () => {
   });
 
   it('runs a benchmark', async () => {
-    const node = await startServer({ main });
-    onTestFinished(async () => void (await node.stop('SIGKILL')));
+    const node = await startTemporaryServer({ main });
     const flags = ['--duration', '200ms', '--keys', '100', '--out', 'report', '--timeout', '60s'];
     expect(await orlop('bench', '--url', node.url, ...flags)).toMatch(/^full load.* 0$/m);
   });

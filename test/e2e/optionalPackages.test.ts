@@ -1,12 +1,12 @@
 /** The behavior of a node without uWebSockets.js, koffi or the `flock` command. */
 import { pathToFileURL } from 'node:url';
-import { describe, expect, it, onTestFinished } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { packageFile } from '../../src/base/packageRoot.js';
 import { useTempDir } from '../support/tempDir.js';
 import { HAS_NATIVE } from './support/listeners.js';
 import { withPackages } from './support/packages.js';
 import { RawSocket, set } from './support/rawSocket.js';
-import { type ServerOptions, startServer, type TestServer } from './support/server.js';
+import { startTemporaryServer } from './support/temporaryServer.js';
 
 const NO_UWS = { 'uWebSockets.js': null, 'uws-pack': null };
 /** Fails as the official release does on an older distribution. */
@@ -15,15 +15,9 @@ const NEEDS_NEWER_GLIBC = `throw new Error(${JSON.stringify(
     "Error: /lib/x86_64-linux-gnu/libc.so.6: version `GLIBC_2.38' not found",
 )})`;
 
-async function start(options: ServerOptions): Promise<TestServer> {
-  const server = await startServer(options);
-  onTestFinished(async () => void (await server.stop('SIGKILL')));
-  return server;
-}
-
 /** Starts a node with two threads, checks that it serves, and returns its output and settings. */
 async function serveWith(packages: Parameters<typeof withPackages>[0]) {
-  const server = await start({
+  const server = await startTemporaryServer({
     flags: ['--threads=2', '--listener=auto'],
     environment: withPackages(packages),
   });
@@ -50,7 +44,9 @@ describe('uWebSockets.js', () => {
 
   it('is named with a short reason if it is required and does not load', async () => {
     const environment = withPackages({ ...NO_UWS, 'uWebSockets.js': NEEDS_NEWER_GLIBC });
-    await expect(start({ flags: ['--listener', 'native'], environment })).rejects.toThrow(
+    await expect(
+      startTemporaryServer({ flags: ['--listener', 'native'], environment }),
+    ).rejects.toThrow(
       /exited with 2:\n.{0,30}--listener native: uWebSockets.js needs glibc 2.38; .{0,60}\n$/,
     );
   });
@@ -85,16 +81,22 @@ describe('without the flock command', () => {
   it('the data directory is locked until the node ends', async () => {
     const flags = ['--data-dir', temp.dataDir];
     const options = { flags, environment: { PATH: temp.root } };
-    const first = await start(options);
-    await expect(start(options)).rejects.toThrow(`another process uses ${temp.dataDir}`);
-    await expect(start({ flags })).rejects.toThrow(`another process uses ${temp.dataDir}`);
+    const first = await startTemporaryServer(options);
+    await expect(startTemporaryServer(options)).rejects.toThrow(
+      `another process uses ${temp.dataDir}`,
+    );
+    await expect(startTemporaryServer({ flags })).rejects.toThrow(
+      `another process uses ${temp.dataDir}`,
+    );
     await first.stop('SIGKILL');
-    await start(options);
+    await startTemporaryServer(options);
   });
 
   it('and without koffi, --data-dir fails and names both', async () => {
     const environment = { PATH: temp.root, ...withPackages({ koffi: null }) };
-    await expect(start({ flags: ['--data-dir', temp.dataDir], environment })).rejects.toThrow(
+    await expect(
+      startTemporaryServer({ flags: ['--data-dir', temp.dataDir], environment }),
+    ).rejects.toThrow(
       /exited with 2:.*cannot lock .*the flock command from util-linux or the npm package koffi/s,
     );
   });

@@ -14,22 +14,12 @@ import { fetchTls, makeCertificate, writeCertificate } from './support/certifica
 import { recordLoadedCode } from './support/loadedCode.js';
 import { withPackages } from './support/packages.js';
 import { SecretFolder, untilLogged } from './support/security.js';
-import {
-  RPC_PORT_FLAGS,
-  type ServerOptions,
-  startServer,
-  type TestServer,
-} from './support/server.js';
+import { RPC_PORT_FLAGS, type TestServer } from './support/server.js';
+import { startTemporaryServer } from './support/temporaryServer.js';
 
 const RPC = ADAPTERS.filter(({ port }) => port !== 'main');
 const ALL_SERVED = RPC.map(() => 'NOT_FOUND');
 const folder = new SecretFolder();
-
-async function start(options: ServerOptions): Promise<TestServer> {
-  const server = await startServer(options);
-  onTestFinished(async () => void (await server.stop('SIGKILL')));
-  return server;
-}
 
 /** The status of a read on a new connection of each protocol, which stays open. */
 function readAll(server: TestServer, tls?: Target['tls']): Promise<string[]> {
@@ -55,7 +45,7 @@ async function runWebSocketExample({ url }: TestServer): Promise<string> {
 
 it('without these ports, a node serves the WebSocket example and loads no RPC module', async () => {
   const { environment, modules } = recordLoadedCode();
-  const server = await start({ environment });
+  const server = await startTemporaryServer({ environment });
   expect([server.grpcPort, server.thriftPort]).toEqual([0, 0]);
   expect(await runWebSocketExample(server)).toBe('hello\n[ 1, 2 ]\n');
   expect(modules().filter(isRpcModule)).toEqual([]);
@@ -63,7 +53,7 @@ it('without these ports, a node serves the WebSocket example and loads no RPC mo
 
 it('the ports follow a replaced thread and a renewed certificate, and drain', async () => {
   const [first, second] = [await makeCertificate(), await makeCertificate({ name: 'second' })];
-  const server = await start({
+  const server = await startTemporaryServer({
     flags: [
       ...[...RPC_PORT_FLAGS, ...writeCertificate(folder.path, 'server', first)],
       ...['--threads', '1', '--log-level', 'debug', '--drain-timeout', '10m'],
@@ -88,7 +78,7 @@ it.each([
   ['without I/O threads', { flags: [...RPC_PORT_FLAGS, '--threads', '0'] }],
   ['without koffi', { flags: RPC_PORT_FLAGS, environment: withPackages({ koffi: null }) }],
 ])('%s, the main thread serves them', async (_, options) => {
-  const server = await start(options);
+  const server = await startTemporaryServer(options);
   expect(await readAll(server)).toEqual(ALL_SERVED);
   expect(await server.stop()).toEqual({ code: 0, signal: null });
 });
@@ -97,13 +87,15 @@ it('a port that is in use stops the start', async () => {
   const other = createServer();
   onTestFinished(() => void other.close());
   const port = await listenOn(other, '127.0.0.1', 0);
-  await expect(start({ flags: ['--grpc-port', '0', '--thrift-port', `${port}`] })).rejects.toThrow(
+  await expect(
+    startTemporaryServer({ flags: ['--grpc-port', '0', '--thrift-port', `${port}`] }),
+  ).rejects.toThrow(
     new RegExp(`exited with 2:[^]*cannot listen on 127.0.0.1:${port}: the port is in use`),
   );
 });
 
 it('the check for RPC modules notices those of a port that is on', async () => {
   const { environment, modules } = recordLoadedCode();
-  await start({ environment, flags: ['--thrift-port', '0'] });
+  await startTemporaryServer({ environment, flags: ['--thrift-port', '0'] });
   expect(modules().filter(isRpcModule)).toContain('src/server/thrift/thriftServer.ts');
 });

@@ -1,9 +1,9 @@
 import { once } from 'node:events';
 import { readdirSync } from 'node:fs';
 import { connect } from 'node:net';
-import { expect, it, onTestFinished } from 'vitest';
+import { expect, it } from 'vitest';
 import { LISTENER_NAMES } from './support/listeners.js';
-import { startServer } from './support/server.js';
+import { startTemporaryServer } from './support/temporaryServer.js';
 
 const SOCKETS = 30;
 const WITHOUT_SUBPROTOCOL = [
@@ -18,8 +18,7 @@ const WITHOUT_SUBPROTOCOL = [
 it.runIf(process.platform === 'linux').each(LISTENER_NAMES)(
   'the %s listener leaks no socket if a client sends after a rejected upgrade',
   async (listener) => {
-    const server = await startServer({ flags: ['--listener', listener] });
-    onTestFinished(async () => void (await server.stop('SIGKILL')));
+    const server = await startTemporaryServer({ flags: ['--listener', listener] });
     const open = (): number => readdirSync(`/proc/${server.pid}/fd`).length;
     const before = open();
     for (let n = 0; n < SOCKETS; n++) {

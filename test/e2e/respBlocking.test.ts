@@ -5,11 +5,13 @@ import { sleep, systemTimers } from '../../src/base/timers.js';
 import { connect } from '../../src/client/index.js';
 import { KEYSPACE_COMMANDS } from '../../src/redis/engine/commandTable.js';
 import { MAX_BLOCKING_ARGUMENTS } from '../../src/redis/port/blockingCommand.js';
-import { type Blocked, block, countBlocked, openClient } from '../support/blockedClients.js';
+import { type Blocked, block, countBlocked } from '../support/blockedClients.js';
+import { openClient } from '../support/openClient.js';
 import { encodeCommand, RespClient, type RespValue } from '../support/respClient.js';
 import { VARIANT } from '../support/tier.js';
+import { fetchMetric } from './support/documents.js';
 import { RESP_PORT_FLAGS, respClusterPortOf } from './support/respPorts.js';
-import { fetchMetric, startServer, type TestServer } from './support/server.js';
+import { startServer, type TestServer } from './support/server.js';
 import { TestCluster } from './support/testCluster.js';
 
 const CLOSED = new Error('the connection closed before a complete reply');

@@ -1,10 +1,11 @@
 /** Both Redis ports of a cluster of three nodes with two copies of each key. */
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { slotOf } from '../../src/base/slot.js';
+import { openClient } from '../support/openClient.js';
 import { encodeCommand, RespClient } from '../support/respClient.js';
 import { waitFor } from '../support/waitFor.js';
+import { fetchMetric } from './support/documents.js';
 import { RESP_PORT_FLAGS, respClusterPortOf, scanAll } from './support/respPorts.js';
-import { fetchMetric } from './support/server.js';
 import { TestCluster } from './support/testCluster.js';
 
 type Three = [RespClient, RespClient, RespClient];
@@ -57,8 +58,7 @@ describe.each([0, 1, 2] as const)('through node %i', (n) => {
   });
 
   it('a script may declare an empty key and publish, but not list keys', async () => {
-    const subscriber = await RespClient.connect(cluster.at(0).respPort);
-    onTestFinished(() => subscriber.close());
+    const subscriber = await openClient(cluster.at(0).respPort);
     await subscriber.call('SUBSCRIBE', 'counted');
     const script = "redis.call('publish', 'counted', redis.call('incr', KEYS[2]))";
     await plain[n].call('SET', '{t}n', 0);
@@ -107,8 +107,7 @@ describe.each([0, 1, 2] as const)('through node %i', (n) => {
 });
 
 it('a pipeline gets replies from all nodes far beyond the limit on unread output', async () => {
-  const client = await RespClient.connect(cluster.at(0).respPort);
-  onTestFinished(() => client.close());
+  const client = await openClient(cluster.at(0).respPort);
   const [keys, value] = [KEYS.slice(0, 20), 'x'.repeat(128 * 1024)];
   for (const key of keys) await client.call('SET', key, value);
   const commands = Array.from({ length: 30 }, () => keys.map((key) => ['GET', key])).flat();
@@ -140,8 +139,7 @@ it('WATCH loses no update among the clients of all nodes', async () => {
 it('invalidates a tracked key on every node and both ports, whichever nodes own it', async () => {
   const master = (await masterPortOf(redirecting[0], 'tracked')) as number;
   for (const port of [...cluster.servers.map(({ respPort }) => respPort), master]) {
-    const client = await RespClient.connect(port, 3);
-    onTestFinished(() => client.close());
+    const client = await openClient(port, 3);
     if (port === master) await client.call('READONLY');
     await client.pipeline([
       ['CLIENT', 'TRACKING', 'ON'],
@@ -155,8 +153,7 @@ it('invalidates a tracked key on every node and both ports, whichever nodes own 
 
 it('puts the invalidations of a split batch behind its reply, and before later ones', async () => {
   const keys = KEYS.slice(0, 8).map((key) => `own:${key}`);
-  const client = await RespClient.connect(cluster.at(0).respPort, 3);
-  onTestFinished(() => client.close());
+  const client = await openClient(cluster.at(0).respPort, 3);
   await client.call('CLIENT', 'TRACKING', 'ON');
   const read = `MGET ${keys.join(' ')}\r\n`;
   // A flush follows if a node is suspected, and spoils the round.
@@ -205,8 +202,7 @@ describe('in order', () => {
           [['MULTI'], ['INCR', key], ['EXEC']],
           [['WATCH', `{${key}}.`], ['MULTI'], ['INCR', key], ['EXEC']],
         ].map(async (commands) => {
-          const writer = await RespClient.connect(cluster.at(0).respPort);
-          onTestFinished(() => writer.close());
+          const writer = await openClient(cluster.at(0).respPort);
           return { writer, commands, isOnLast };
         }),
       ),

@@ -1,7 +1,8 @@
 /** `--resp-reads local` on three real nodes with three copies, the first with two I/O threads. */
-import { expect, it, onTestFinished } from 'vitest';
+import { expect, it } from 'vitest';
 import type { StatsDocument } from '../../src/metrics/stats.js';
-import { RespClient } from '../support/respClient.js';
+import { openClient } from '../support/openClient.js';
+import type { RespClient } from '../support/respClient.js';
 import { waitFor } from '../support/waitFor.js';
 import { NO_FAULTS } from './support/cluster.js';
 import { RESP_PORT_FLAGS } from './support/respPorts.js';
@@ -15,11 +16,7 @@ const cluster = TestCluster.shared((name, n) => [
   ...['--quota', '1=1mb:noeviction', ...(n === 0 ? ['--threads', '2'] : [])],
 ]);
 
-async function connect(n: number): Promise<RespClient> {
-  const client = await RespClient.connect(cluster.at(n).respPort);
-  onTestFinished(() => client.close());
-  return client;
-}
+const connect = (n: number) => openClient(cluster.at(n).respPort);
 
 /** The bytes sent by the two nodes that the clients are not connected to. */
 async function bytesFromPeers(): Promise<number> {

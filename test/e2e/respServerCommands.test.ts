@@ -1,7 +1,8 @@
 /** The Redis commands that describe a node or cover all keys, on one node with users. */
-import { afterAll, beforeAll, beforeEach, expect, it, onTestFinished } from 'vitest';
+import { afterAll, beforeAll, beforeEach, expect, it } from 'vitest';
 import { hashApiKey } from '../../src/security/credentialHashing.js';
-import { RespClient } from '../support/respClient.js';
+import { openClient } from '../support/openClient.js';
+import type { RespClient } from '../support/respClient.js';
 import { waitFor } from '../support/waitFor.js';
 import { RESP_PORT_FLAGS, respClusterPortOf, scanAll } from './support/respPorts.js';
 import { keyOf, request, SecretFolder } from './support/security.js';
@@ -15,8 +16,7 @@ let server: TestServer;
 let root: RespClient;
 
 async function connectAs(user: string, port = server.respPort): Promise<RespClient> {
-  const client = await RespClient.connect(port);
-  onTestFinished(() => client.close());
+  const client = await openClient(port);
   expect(await client.call('AUTH', user, keyOf(user))).toBe('OK');
   return client;
 }

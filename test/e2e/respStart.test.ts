@@ -1,7 +1,7 @@
 /** The first commands of a client that connects to a single node as soon as its port is open. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, it, onTestFinished } from 'vitest';
-import { openClient } from '../support/blockedClients.js';
+import { openClient } from '../support/openClient.js';
 import type { RespClient } from '../support/respClient.js';
 import { tempDir } from '../support/tempDir.js';
 import { freePort } from './support/ports.js';

@@ -1,8 +1,15 @@
 /** The Redis port of a real node without users: the wire, the handshake and transactions. */
-import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
-import { encodeCommand, plainValue, RespClient, type RespCommand } from '../support/respClient.js';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { openClient } from '../support/openClient.js';
+import {
+  encodeCommand,
+  plainValue,
+  type RespClient,
+  type RespCommand,
+} from '../support/respClient.js';
 import { byTier } from '../support/tier.js';
 import { startServer, type TestServer } from './support/server.js';
+import { startTemporaryServer } from './support/temporaryServer.js';
 
 const OK = '+OK\r\n';
 const QUEUED = '+QUEUED\r\n';
@@ -16,11 +23,7 @@ beforeAll(async () => {
 });
 afterAll(() => server.stop('SIGKILL'));
 
-async function open(version: 2 | 3 = 2, { respPort } = server): Promise<RespClient> {
-  const client = await RespClient.connect(respPort, version);
-  onTestFinished(() => client.close());
-  return client;
-}
+const open = (version: 2 | 3 = 2, { respPort } = server) => openClient(respPort, version);
 
 /** Sends the commands in one write, and compares the bytes of each reply. */
 async function expectReplies(client: RespClient, ...steps: [string, string][]): Promise<void> {
@@ -251,8 +254,7 @@ describe('a connection', () => {
   it('is closed if a login, a command or replies stall, but may be idle', async () => {
     const token = 'the-auth-token-0123456789abcdef0123456789';
     const flags = ['--resp-port', '0', '--frame-timeout', '1s', '--auth-token', token];
-    const node = await startServer({ flags });
-    onTestFinished(async () => void (await node.stop('SIGKILL')));
+    const node = await startTemporaryServer({ flags });
     const logIn = async (): Promise<RespClient> => {
       const client = await open(2, node);
       expect(await client.call('AUTH', token)).toBe('OK');
@@ -417,8 +419,9 @@ describe('a transaction', () => {
 it('a shutdown sends the replies to all commands that have started', async () => {
   // No command would start once the unread replies had reached the usual limit.
   const limits = ['--max-backpressure', '32mb', '--drain-timeout', '10m'];
-  const server = await startServer({ flags: ['--resp-port', '0', '--threads', '2', ...limits] });
-  onTestFinished(async () => void (await server.stop('SIGKILL')));
+  const server = await startTemporaryServer({
+    flags: ['--resp-port', '0', '--threads', '2', ...limits],
+  });
   const [idle, busy] = [await open(2, server), await open(2, server)];
   await busy.call('SET', 'large', LARGE);
   // These replies exceed the kernel's buffers, so some are still in the node at the signal.

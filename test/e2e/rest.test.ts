@@ -28,7 +28,8 @@ import { NEAREST } from './support/httpRequest.js';
 import { LISTENER_NAMES } from './support/listeners.js';
 import { RawSocket } from './support/rawSocket.js';
 import { keyOf, request, SecretFolder, usersFile } from './support/security.js';
-import { startServer, type TestServer } from './support/server.js';
+import type { TestServer } from './support/server.js';
+import { startTemporaryServer } from './support/temporaryServer.js';
 import { TestCluster } from './support/testCluster.js';
 
 const ORIGIN = 'https://app.example.com';
@@ -415,8 +416,9 @@ describe('CORS', () => {
   );
 
   it('exempts only listed origins from the checks of a node without a token', async () => {
-    const server = await startServer({ flags: ['--cors-origins', ORIGIN, '--threads', '0'] });
-    onTestFinished(async () => void (await server.stop('SIGKILL')));
+    const server = await startTemporaryServer({
+      flags: ['--cors-origins', ORIGIN, '--threads', '0'],
+    });
     const statusFor = async (origin: string): Promise<number> =>
       (await request(server, '', '/v1/whoami', { headers: { origin } })).status;
     expect([await statusFor(ORIGIN), await statusFor('https://other.test')]).toEqual([200, 403]);

@@ -1,7 +1,7 @@
 /** EVAL and SCRIPT through the Redis port of node processes. */
-import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
+import { afterAll, beforeAll, expect, it } from 'vitest';
 import { ROWS } from '../../src/redis/engine/commandTable.js';
-import { RespClient } from '../support/respClient.js';
+import { openClient } from '../support/openClient.js';
 import { NO_FAULTS } from './support/cluster.js';
 import { keyOf, SecretFolder, usersFile } from './support/security.js';
 import { startServer, type TestServer } from './support/server.js';
@@ -20,11 +20,7 @@ beforeAll(async () => {
 
 afterAll(() => server?.stop('SIGKILL'));
 
-async function clientOf({ respPort }: TestServer): Promise<RespClient> {
-  const client = await RespClient.connect(respPort);
-  onTestFinished(() => client.close());
-  return client;
-}
+const clientOf = ({ respPort }: TestServer) => openClient(respPort);
 
 it('shares scripts between threads, runs them atomically, and flushes them', async () => {
   const first = await clientOf(server);

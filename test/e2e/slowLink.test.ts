@@ -1,10 +1,10 @@
 /** A value that needs longer than every timeout of a connection still arrives, on each protocol. */
-import { once } from 'node:events';
-import { type AddressInfo, connect as connectTcp, createServer, type Socket } from 'node:net';
+import { connect as connectTcp, createServer, type Socket } from 'node:net';
 import { PassThrough, type Readable } from 'node:stream';
-import { expect, it, onTestFinished } from 'vitest';
+import { expect, it } from 'vitest';
 import { ignore } from '../../src/base/ignore.js';
 import { type ClientEvent, connect } from '../../src/client/index.js';
+import { listenInTest } from '../support/listen.js';
 import { RespClient } from '../support/respClient.js';
 import { tempDir } from '../support/tempDir.js';
 import type { ProtocolAdapter } from './conformance/adapter.js';
@@ -53,9 +53,7 @@ async function slowLinkTo(port: number, isBuffered = false): Promise<number> {
     const buffer = () => new PassThrough({ highWaterMark: 2 * VALUE.length });
     throttle(isBuffered ? far.on('error', ignore).pipe(buffer()) : far, near);
   });
-  onTestFinished(() => void server.close());
-  await once(server.listen(0, HOST), 'listening');
-  return (server.address() as AddressInfo).port;
+  return listenInTest(server);
 }
 
 /** Each of these reads and writes the value at the same time, and returns what went wrong. */

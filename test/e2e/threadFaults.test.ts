@@ -4,12 +4,13 @@ import { get as httpGet } from 'node:http';
 import { connect } from 'node:net';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
-import { expect, it, onTestFinished } from 'vitest';
+import { expect, it } from 'vitest';
 import { tempDir } from '../support/tempDir.js';
 import { fetchView } from './support/cluster.js';
 import { get, RawSocket, set } from './support/rawSocket.js';
 import { untilLogged } from './support/security.js';
-import { type ServerOptions, startServer, type TestServer } from './support/server.js';
+import type { ServerOptions, TestServer } from './support/server.js';
+import { startTemporaryServer } from './support/temporaryServer.js';
 import { TestCluster } from './support/testCluster.js';
 
 const folder = tempDir();
@@ -53,9 +54,7 @@ function send(server: TestServer, command: Command) {
 }
 
 async function start(flags: ServerOptions['flags'] = []): Promise<TestServer> {
-  const server = await startServer({ flags: ['--threads', '1', ...flags], environment });
-  onTestFinished(async () => void (await server.stop('SIGKILL')));
-  return server;
+  return startTemporaryServer({ flags: ['--threads', '1', ...flags], environment });
 }
 
 /** Returns the status and the body. It opens a new connection, as a probe does. */

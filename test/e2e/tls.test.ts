@@ -10,6 +10,7 @@ import { promisify } from 'node:util';
 import * as x509 from '@peculiar/x509';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { type Client, type ClientOptions, connect } from '../../src/client/index.js';
+import type { MembersDocument } from '../../src/protocol/http/clusterDocuments.js';
 import { tempDir } from '../support/tempDir.js';
 import { byTier, VARIANT, variants } from '../support/tier.js';
 import {
@@ -20,7 +21,6 @@ import {
   writeCertificate,
 } from './support/certificates.js';
 import { orlop } from './support/cli.js';
-import type { NodesJson } from './support/cluster.js';
 import {
   belowIntermediate,
   INVALID_CLIENT_CERTIFICATES,
@@ -381,7 +381,7 @@ describe('a cluster of three', () => {
     for (const node of nodes) {
       const state = async (): Promise<string> => {
         const { body } = await call(node, '/cache/cluster/nodes');
-        const { topology } = JSON.parse(body) as NodesJson;
+        const { topology } = JSON.parse(body) as MembersDocument;
         const ready = await call(node, '/readyz');
         const put = await call(node, '/v1/keys/link', 'PUT');
         return `${topology?.members.length} ${topology?.migrating} ${ready.status} ${put.status}`;

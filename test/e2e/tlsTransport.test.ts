@@ -2,7 +2,7 @@
 import { X509Certificate } from 'node:crypto';
 import { once } from 'node:events';
 import { createServer as createHttpServer } from 'node:http';
-import { type AddressInfo, createServer } from 'node:net';
+import { createServer } from 'node:net';
 import { connect, createServer as createTlsServer } from 'node:tls';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { WebSocketServer } from 'ws';
@@ -19,6 +19,7 @@ import { isBinding, loadBinding } from '../../src/server/listeners/uws/binding.j
 import { createSslApp } from '../../src/server/listeners/uws/sslApp.js';
 import { remoteEndpointOf as uwsEndpointOf } from '../../src/server/listeners/uws/uwsApp.js';
 import { MAX_RECORD_BYTES } from '../../src/sockets/tlsRecords.js';
+import { listenInTest } from '../support/listen.js';
 import { fetchTls, makeAuthority, makeCertificate } from './support/certificates.js';
 import { LISTENER_NAMES } from './support/listeners.js';
 
@@ -28,12 +29,6 @@ const ca = authority.cert;
 const { cert, key } = await makeCertificate({ issuer: authority });
 const alice = await makeCertificate({ issuer: authority, name: 'alice' });
 
-async function listen(server: ReturnType<typeof createServer>): Promise<number> {
-  await once(server.listen(0, HOST), 'listening');
-  onTestFinished(() => void server.close());
-  return (server.address() as AddressInfo).port;
-}
-
 /** Starts a server that responds with the certificate of the remote endpoint. */
 async function echoCertificate(listener: string, tls: TlsCredentials): Promise<number> {
   if (listener === 'portable') {
@@ -41,7 +36,7 @@ async function echoCertificate(listener: string, tls: TlsCredentials): Promise<n
       reply.end(remoteEndpointOf(request).certificate),
     );
     const acceptor = new TlsAcceptor(tls, 60_000, (socket) => http.emit('connection', socket));
-    return listen(createServer((socket) => acceptor.accept(socket)));
+    return listenInTest(createServer((socket) => acceptor.accept(socket)));
   }
   const binding = await loadBinding();
   if (!isBinding(binding)) throw new Error(binding.reason);
@@ -118,7 +113,7 @@ describe('a peer link', () => {
   it.each([false, true])('sends its header (TLS: %s)', async (hasTls) => {
     const http = createHttpServer();
     const secure = createTlsServer({ cert, key }, (socket) => http.emit('connection', socket));
-    const link = startLink(await listen(hasTls ? secure : http), hasTls);
+    const link = startLink(await listenInTest(hasTls ? secure : http), hasTls);
     const [request, socket] = await once(http, 'upgrade');
     link.stop();
     socket.destroy();
@@ -128,7 +123,7 @@ describe('a peer link', () => {
   it('without a key sends the small TLS records that uWebSockets.js needs', async () => {
     const http = createHttpServer();
     const secure = createTlsServer({ cert, key }, (socket) => http.emit('connection', socket));
-    const link = startLink(await listen(secure), true, 'a'.repeat(3 * MAX_RECORD_BYTES));
+    const link = startLink(await listenInTest(secure), true, 'a'.repeat(3 * MAX_RECORD_BYTES));
     const [socket, request] = await once(new WebSocketServer({ server: http }), 'connection');
     // Node emits each record by itself.
     const sizes: number[] = [];

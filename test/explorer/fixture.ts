@@ -180,14 +180,4 @@ export class Fixture {
       return age !== 0 && now !== 0 && now !== age;
     }).length;
   }
-
-  /** Seals the active segments of a live lane by running lane recovery on it. */
-  seal(lane: number, by: number): void {
-    const actor = this.actor(by);
-    this.play(
-      actor,
-      actor.recoverLane(lane, () => true),
-    );
-    this.world.fibers[lane]?.exports.attach(lane);
-  }
 }

@@ -1,7 +1,8 @@
 /** Runs Prometheus and promtool, which Debian's package `prometheus` provides. */
-import { spawn, spawnSync } from 'node:child_process';
-import { once } from 'node:events';
+import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
+import { ServerProcess } from '../../bench/lib/serverProcess.js';
+import { accepts } from '../../bench/lib/servers.js';
 import { freePort } from '../e2e/support/ports.js';
 
 /** Returns the output. Throws it if promtool fails. */
@@ -29,20 +30,16 @@ export interface Prometheus {
 
 /** Starts a server for `prometheus.yml` in `folder`. Requests fail until it is ready. */
 export async function startPrometheus(folder: string): Promise<Prometheus> {
-  const address = `127.0.0.1:${await freePort()}`;
-  const child = spawn('prometheus', [
+  const port = await freePort();
+  const address = `127.0.0.1:${port}`;
+  const flags = [
     `--config.file=${join(folder, 'prometheus.yml')}`,
     `--storage.tsdb.path=${join(folder, 'data')}`,
     `--web.listen-address=${address}`,
-  ]);
-  let output = '';
-  child.stderr.on('data', (chunk: Buffer) => (output += chunk));
-  const kill = (): boolean => child.kill('SIGKILL');
-  process.once('exit', kill);
-  await once(child, 'spawn');
-  const closed = once(child, 'close');
+  ];
+  const server = new ServerProcess(['prometheus', ...flags], port);
+  await server.waitUntil(() => accepts(port), 90_000);
   const get = async <T>(path: string): Promise<T> => {
-    if (child.exitCode !== null) throw new Error(`Prometheus has exited:\n${output}`);
     const response = await fetch(`http://${address}/api/v1/${path}`);
     if (!response.ok) throw new Error(`${decodeURIComponent(path)}: ${await response.text()}`);
     return ((await response.json()) as { data: T }).data;
@@ -51,10 +48,6 @@ export async function startPrometheus(folder: string): Promise<Prometheus> {
     get,
     query: async (expr) =>
       (await get<{ result: QuerySample[] }>(`query?query=${encodeURIComponent(expr)}`)).result,
-    async stop() {
-      kill();
-      process.off('exit', kill);
-      await closed;
-    },
+    stop: () => server.stop('SIGKILL'),
   };
 }

@@ -1,13 +1,12 @@
 /** `--threads` is in effect with the default listener. `test:versions` runs it on each Node. */
-import { expect, it, onTestFinished } from 'vitest';
+import { expect, it } from 'vitest';
 import { HAS_NATIVE } from '../e2e/support/listeners.js';
 import { get, RawSocket, set } from '../e2e/support/rawSocket.js';
-import { startServer } from '../e2e/support/server.js';
+import { startTemporaryServer } from '../e2e/support/temporaryServer.js';
 
 it('two I/O threads share the connections and the store', async () => {
   const environment = { ORLOP_FAULT_INJECTION: '1', ORLOP_LISTENER: 'auto' };
-  const server = await startServer({ flags: ['--threads', '2'], environment });
-  onTestFinished(async () => void (await server.stop('SIGKILL')));
+  const server = await startTemporaryServer({ flags: ['--threads', '2'], environment });
   const stats = await (await fetch(`${server.httpUrl}/v1/stats`)).json();
   expect(stats).toMatchObject({
     server: { node: process.version },

@@ -1,9 +1,10 @@
 /** One node with a data log, through HTTP, the Redis port and the command line. */
 import { join } from 'node:path';
-import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
+import { afterAll, beforeAll, expect, it } from 'vitest';
 import { orlop } from '../e2e/support/cli.js';
 import { startServer, type TestServer } from '../e2e/support/server.js';
-import { RespClient } from '../support/respClient.js';
+import { openClient } from '../support/openClient.js';
+import type { RespClient } from '../support/respClient.js';
 import { tempDir } from '../support/tempDir.js';
 
 const folder = tempDir();
@@ -23,9 +24,7 @@ const request = (key: string, init?: RequestInit) =>
   fetch(`${server.httpUrl}/v1/keys/${key}`, init);
 
 async function connectRedis(): Promise<RespClient> {
-  const redis = await RespClient.connect(server.respPort);
-  onTestFinished(() => redis.close());
-  return redis;
+  return openClient(server.respPort);
 }
 
 it('stores, reads and deletes over HTTP', async () => {

@@ -3,13 +3,13 @@ import { once } from 'node:events';
 import { connect } from 'node:net';
 import { expect, it, onTestFinished } from 'vitest';
 import { GrpcClient, orlopStatusOf } from '../e2e/support/grpcClient.js';
-import { RPC_PORT_FLAGS, startServer } from '../e2e/support/server.js';
+import { RPC_PORT_FLAGS } from '../e2e/support/server.js';
+import { startTemporaryServer } from '../e2e/support/temporaryServer.js';
 import { clientOn, thrift, types } from '../support/thriftClient.js';
 
 it('Thrift reads what gRPC wrote, and open connections do not hold the shutdown', async () => {
   const flags = [...RPC_PORT_FLAGS, '--drain-timeout', '1h'];
-  const server = await startServer({ flags });
-  onTestFinished(async () => void (await server.stop('SIGKILL')));
+  const server = await startTemporaryServer({ flags });
   const grpc = new GrpcClient(`127.0.0.1:${server.grpcPort}`);
   onTestFinished(() => grpc.close());
   const [key, data] = [Buffer.from('key'), Buffer.from('value')];

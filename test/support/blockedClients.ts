@@ -1,15 +1,7 @@
 /** Starts blocking commands on real connections, and tells when they wait. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { onTestFinished } from 'vitest';
-import { RespClient, type RespValue } from './respClient.js';
+import type { RespClient, RespValue } from './respClient.js';
 import { waitFor } from './waitFor.js';
-
-/** A connection that closes with the test. */
-export async function openClient(port: number, version: 2 | 3 = 2): Promise<RespClient> {
-  const client = await RespClient.connect(port, version);
-  onTestFinished(() => client.close());
-  return client;
-}
 
 /** The sum of `blocked_clients` over the nodes of these connections. */
 export async function countBlocked(...clients: readonly RespClient[]): Promise<number> {

@@ -26,3 +26,10 @@ export function describeBuilds(name: string, tests: (open: Open) => void): void 
     });
   }
 }
+
+/** Opens a store that publishes its writes to the replication feed. */
+export function openReplicated(open: Open, settings: Parameters<Open>[0] = {}): Rig {
+  const rig = open({ feedBytes: 4 * MIB, ...settings });
+  rig.store.publish(true, 'peers');
+  return rig;
+}

@@ -150,3 +150,9 @@ export class PipelineHarness {
     return session;
   }
 }
+
+/** The value or the status of each response so far, in the order of the request ids. */
+export function takeResults({ responses }: RecordingSession): (string | number)[] {
+  const sorted = responses.splice(0).sort((a, b) => a.id - b.id);
+  return sorted.map(({ status, hasValue, body }) => (hasValue ? `${Buffer.from(body)}` : status));
+}

@@ -1,8 +1,11 @@
 /** The real Redis that the Redis port is compared with. Needs micromamba: not for `npm test`. */
-import { spawn } from 'node:child_process';
 import { join } from 'node:path';
 import { condaTools } from '../../bench/lib/condaTools.js';
+import { ServerProcess } from '../../bench/lib/serverProcess.js';
 import { freePort } from '../e2e/support/ports.js';
+
+/** Generous, to allow for heavily loaded machines. */
+const START_TIMEOUT_MS = 90_000;
 
 export interface RedisServer {
   readonly port: number;
@@ -22,33 +25,8 @@ export async function redisProgram(
 export async function startRedis(flags: readonly string[] = []): Promise<RedisServer> {
   const program = await redisProgram('redis-server');
   const port = await freePort();
-  const child = spawn(program, [
-    '--port',
-    `${port}`,
-    '--bind',
-    '127.0.0.1',
-    '--save',
-    '',
-    ...flags,
-  ]);
-  const kill = (): boolean => child.kill('SIGKILL');
-  process.once('exit', kill);
-  const exited = new Promise((resolve) => child.once('close', resolve));
-  await new Promise<void>((resolve, reject) => {
-    let output = '';
-    const onOutput = (chunk: Buffer): void => {
-      output += chunk;
-      if (output.includes('Ready to accept connections')) resolve();
-    };
-    child.stdout.on('data', onOutput);
-    child.stderr.on('data', onOutput);
-    child.once('error', reject);
-    child.once('close', () => reject(new Error(`redis-server exited:\n${output}`)));
-  });
-  const stop = async (): Promise<void> => {
-    process.off('exit', kill);
-    kill();
-    await exited;
-  };
-  return { port, url: `redis://127.0.0.1:${port}`, stop };
+  const own = ['--port', `${port}`, '--bind', '127.0.0.1', '--save', ''];
+  const server = new ServerProcess([program, ...own, ...flags], port);
+  await server.waitUntil(async () => server.output.includes('Ready to accept'), START_TIMEOUT_MS);
+  return { port, url: `redis://127.0.0.1:${port}`, stop: () => server.stop('SIGKILL') };
 }

@@ -1,5 +1,5 @@
 /** Temporary directories that remove themselves. */
-import { mkdtempSync, rmSync } from 'node:fs';
+import { mkdtempSync, readdirSync, rmSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { beforeEach, onTestFinished, type RunnerTestCase, TestRunner } from 'vitest';
@@ -42,4 +42,10 @@ export function useTempDir(): TempDir {
     temp.dataDir = join(temp.root, 'log');
   });
   return temp;
+}
+
+/** The total size of a directory's files. A file may disappear between the listing and the stat. */
+export function bytesIn(directory: string): number {
+  const sizeOf = (name: string) => statSync(join(directory, name), { throwIfNoEntry: false })?.size;
+  return readdirSync(directory).reduce((sum, name) => sum + (sizeOf(name) ?? 0), 0);
 }

@@ -31,11 +31,6 @@ export class List {
     this.#older = links.older;
   }
 
-  /** The next newer key, or `NONE`. */
-  newerThan(key: number): number {
-    return this.#newer[key] as number;
-  }
-
   /** Appends a key that is not in any list. */
   add(key: number): void {
     this.#newer[key] = NONE;

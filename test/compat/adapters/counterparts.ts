@@ -3,7 +3,7 @@
  * differ, that of Orlop is the stricter one: a miss, a logout or a refusal.
  */
 import { once } from 'node:events';
-import { type AddressInfo, createConnection, createServer, type Socket } from 'node:net';
+import { createConnection, createServer, type Socket } from 'node:net';
 import { promisify } from 'node:util';
 import KeyvRedis from '@keyv/redis';
 import { createCache } from 'cache-manager';
@@ -25,6 +25,7 @@ import { orlopDriver } from '../../../src/adapters/unstorage.js';
 import { ignore } from '../../../src/base/ignore.js';
 import { type Client, connect } from '../../../src/client/index.js';
 import { startServer, type TestServer } from '../../e2e/support/server.js';
+import { listenInTest } from '../../support/listen.js';
 import { type RedisServer, startRedis } from '../../support/redisServer.js';
 import { listen } from './deployment.js';
 import { captureErrors, requestOf } from './nextHandlers.js';
@@ -43,10 +44,8 @@ async function openLink(target: number) {
     if (held === undefined) forward(near);
     else held.push(near);
   });
-  await once(server.listen(0, '127.0.0.1'), 'listening');
-  onTestFinished(() => void server.close());
   return {
-    port: (server.address() as AddressInfo).port,
+    port: await listenInTest(server),
     /** Resolves once every client has noticed, and waits for the answer to a new connection. */
     async cut(): Promise<void> {
       const open = sockets.splice(0).filter(({ destroyed }) => !destroyed);

@@ -3,15 +3,15 @@ import { execFile, execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { cpSync, mkdirSync, rmSync } from 'node:fs';
 import { createServer, type RequestListener } from 'node:http';
-import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { afterAll, beforeAll, beforeEach, expect, onTestFinished, vi } from 'vitest';
+import { afterAll, beforeAll, beforeEach, expect, vi } from 'vitest';
 import { packageFile } from '../../../src/base/packageRoot.js';
 import { type Client, connect } from '../../../src/client/index.js';
 import { NO_FAULTS } from '../../e2e/support/cluster.js';
 import { plainEnvironment } from '../../e2e/support/server.js';
 import { TestCluster } from '../../e2e/support/testCluster.js';
+import { listenInTest } from '../../support/listen.js';
 
 /** Filled in before the first test. */
 export interface Deployment {
@@ -62,13 +62,7 @@ export async function keysOf(client: Client): Promise<string[]> {
 
 /** Serves until the test ends, and resolves to the URL. */
 export async function listen(application: RequestListener): Promise<string> {
-  const server = createServer(application);
-  await once(server.listen(0, '127.0.0.1'), 'listening');
-  onTestFinished(() => {
-    server.closeAllConnections();
-    server.close();
-  });
-  return `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  return `http://127.0.0.1:${await listenInTest(createServer(application))}`;
 }
 
 /** Returns a `fetch` that keeps the session cookie, as a browser does. */

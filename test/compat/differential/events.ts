@@ -1,6 +1,7 @@
 /** Collects the keyspace events of one server. */
-import { expect, onTestFinished } from 'vitest';
-import { RespClient, type RespCommand } from '../../support/respClient.js';
+import { expect } from 'vitest';
+import { openClient } from '../../support/openClient.js';
+import type { RespClient, RespCommand } from '../../support/respClient.js';
 import { nameOf } from './comparison.js';
 
 /**
@@ -19,8 +20,7 @@ export function hasSameEvents(command: RespCommand): boolean {
  */
 export async function subscribeToEvents(port: number, client: RespClient, letters: string) {
   expect(await client.call('CONFIG', 'SET', 'notify-keyspace-events', letters)).toBe('OK');
-  const subscriber = await RespClient.connect(port);
-  onTestFinished(() => subscriber.close());
+  const subscriber = await openClient(port);
   await subscriber.call('PSUBSCRIBE', '__key*');
   return async (tag: string, send: (command: RespCommand) => Promise<unknown>) => {
     await send(['set', `${tag}end`, '']);

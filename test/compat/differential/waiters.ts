@@ -2,7 +2,8 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, onTestFinished } from 'vitest';
 import { seededRandom } from '../../../src/base/random.js';
-import { countBlocked, openClient } from '../../support/blockedClients.js';
+import { countBlocked } from '../../support/blockedClients.js';
+import { openClient } from '../../support/openClient.js';
 import { startRedis } from '../../support/redisServer.js';
 import type { RespClient } from '../../support/respClient.js';
 import { seed } from '../../support/seed.js';

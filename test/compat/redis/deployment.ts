@@ -1,10 +1,9 @@
 /** The servers that the suites run against, and clients that close when their test ends. */
-import { once } from 'node:events';
 import type { Server } from 'node:http';
-import type { AddressInfo } from 'node:net';
 import { Cluster, Redis } from 'ioredis6';
 import { createClient, createCluster } from 'redis';
 import { onTestFinished } from 'vitest';
+import { listenInTest } from '../../support/listen.js';
 import { waitFor } from '../../support/waitFor.js';
 
 export const HOST = '127.0.0.1';
@@ -56,12 +55,7 @@ export async function nodeRedisCluster(port: number) {
 
 /** Resolves to the server's URL. */
 export async function listen(server: Server): Promise<string> {
-  await once(server.listen(0, HOST), 'listening');
-  onTestFinished(() => {
-    server.closeAllConnections();
-    server.close();
-  });
-  return `http://${HOST}:${(server.address() as AddressInfo).port}`;
+  return `http://${HOST}:${await listenInTest(server)}`;
 }
 
 /** Enough keys for every node to lead some. */

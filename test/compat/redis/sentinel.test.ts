@@ -9,7 +9,7 @@ import { condaTools } from '../../../bench/lib/condaTools.js';
 import { packageFile } from '../../../src/base/packageRoot.js';
 import { respPortOf } from '../../e2e/support/respPorts.js';
 import { keyOf, SecretFolder, usersFile } from '../../e2e/support/security.js';
-import { startServer } from '../../e2e/support/server.js';
+import { startTemporaryServer } from '../../e2e/support/temporaryServer.js';
 import { TestCluster } from '../../e2e/support/testCluster.js';
 import { VARIANT } from '../../support/tier.js';
 import { HOST, listen, masterPortAt } from './deployment.js';
@@ -100,8 +100,9 @@ it("with the guide's settings, redis-py 7.4 and Celery 5.6 try a stopped sentine
   ...VARIANT,
 }, async (test) => {
   const bin = await condaTools('celery', ['celery=5.6.3', 'redis-py=7.4.0']);
-  const server = await startServer({ flags: ['--resp-port', '0', '--unsharded-databases', '2'] });
-  onTestFinished(async () => void (await server.stop('SIGKILL')));
+  const server = await startTemporaryServer({
+    flags: ['--resp-port', '0', '--unsharded-databases', '2'],
+  });
   const guide = readFileSync(packageFile('docs', 'reference', 'redis.md'), 'utf8');
   const settings = /```python\n(from celery .*?)```/s.exec(guide)?.[1] ?? '';
   let attempts = 0;

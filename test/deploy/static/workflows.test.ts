@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { condaTools } from '../../../bench/lib/condaTools.js';
 import { packageFile } from '../../../src/base/packageRoot.js';
-import { execute } from '../support/execute.js';
+import { execute } from '../../support/programs.js';
 
 const FOLDER = packageFile('.github', 'workflows');
 const files = readdirSync(FOLDER).map((name) => join(FOLDER, name));

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { condaTools } from '../../../bench/lib/condaTools.js';
 import { packageFile } from '../../../src/base/packageRoot.js';
 import { blocksOf } from '../../support/productionGuide.js';
-import { execute } from './execute.js';
+import { execute } from '../../support/programs.js';
 
 export interface Service {
   readonly image: string;

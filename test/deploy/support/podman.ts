@@ -7,7 +7,7 @@ import { cp, mkdir, rename, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { CACHE, condaTools } from '../../../bench/lib/condaTools.js';
 import { packageRoot } from '../../../src/base/packageRoot.js';
-import { execute } from './execute.js';
+import { execute } from '../../support/programs.js';
 
 export const IMAGE = 'localhost/orlop';
 const NODE_VERSION = '22.22.3';

@@ -4,8 +4,8 @@ import { join } from 'node:path';
 import type { ConnectionOptions } from 'node:tls';
 import { expect } from 'vitest';
 import { packageFile } from '../../../src/base/packageRoot.js';
+import { execute } from '../../support/programs.js';
 import { tempDir } from '../../support/tempDir.js';
-import { execute } from './execute.js';
 
 interface QueueAccess {
   readonly host: string;

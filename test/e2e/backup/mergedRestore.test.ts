@@ -4,6 +4,7 @@ import { expect, it, onTestFinished } from 'vitest';
 import { Skew, skewProblem } from '../../faults/cluster/skew.js';
 import { useTempDir } from '../../support/tempDir.js';
 import { orlop } from '../support/cli.js';
+import { fetchMetric } from '../support/documents.js';
 import type { TestServer } from '../support/server.js';
 import { TestCluster } from '../support/testCluster.js';
 import { withClient } from '../support/withClient.js';
@@ -38,8 +39,7 @@ it.each(['evict', 'noeviction'])('keeps a merged restore through a restart, %s',
   const countTombstones = async ({ httpUrl }: TestServer, n: number): Promise<number> => {
     // A write wakes the sweeper, whose timer does not follow the clock.
     await cluster.put(n, `other:${writes++}`, '');
-    const metrics = await (await fetch(`${httpUrl}/metrics`)).text();
-    return Number(/^orlop_tombstones\S* (\d+)/m.exec(metrics)?.[1]);
+    return fetchMetric({ httpUrl }, /^orlop_tombstones\S* /);
   };
   await expect
     .poll(() => Promise.all(cluster.servers.map(countTombstones)), {

@@ -4,11 +4,11 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, expect, test } from 'vitest';
 import { connect } from '../../../src/client/index.js';
+import type { MembersDocument } from '../../../src/protocol/http/clusterDocuments.js';
 import { hasIpv6 } from '../../support/ipv6.js';
 import { useTempDir } from '../../support/tempDir.js';
 import { VARIANT } from '../../support/tier.js';
 import { orlop } from '../support/cli.js';
-import type { NodesJson } from '../support/cluster.js';
 import { hasMountNamespaces, withHostsFile } from '../support/mountNamespace.js';
 import { PortForwarder } from '../support/portForwarder.js';
 import { freePort, freePorts } from '../support/ports.js';
@@ -36,9 +36,9 @@ function start(flags: Flags, options: ServerOptions = {}): Promise<TestServer> {
   });
 }
 
-async function nodesOf({ httpUrl }: TestServer): Promise<NodesJson> {
+async function nodesOf({ httpUrl }: TestServer): Promise<MembersDocument> {
   const reply = await fetch(`${httpUrl}/cache/cluster/nodes`, { headers: { authorization } });
-  return (await reply.json()) as NodesJson;
+  return (await reply.json()) as MembersDocument;
 }
 
 /** Waits until every node sees all others alive, and can write to all of them. */

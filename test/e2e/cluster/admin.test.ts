@@ -5,15 +5,9 @@ import { packageFile } from '../../../src/base/packageRoot.js';
 import { VARIANT } from '../../support/tier.js';
 import { orlop } from '../support/cli.js';
 import { fetchNodes, NO_IO_THREADS, waitForView } from '../support/cluster.js';
+import { fetchStatus } from '../support/documents.js';
 import { plainEnvironment, type TestServer } from '../support/server.js';
 import { TestCluster } from '../support/testCluster.js';
-
-async function status({ httpUrl }: TestServer): Promise<{
-  nodes: { id: string; status: string; keys: number | null; uptime: number | null }[];
-  health: { overall: string; issues: string[] };
-}> {
-  return (await fetch(`${httpUrl}/cache/cluster/status`)).json() as ReturnType<typeof status>;
-}
 
 function send(server: TestServer, path: string, method: string, body?: object): Promise<Response> {
   const headers = { 'content-type': 'application/json' };
@@ -68,7 +62,7 @@ describe('one cluster, whose nodes die in the last tests', () => {
     // A node that responds too slowly has no statistics.
     const stats = { status: 'alive', keys: expect.any(Number), uptime: expect.any(Number) };
     await expect
-      .poll(() => status(a))
+      .poll(() => fetchStatus(a))
       .toMatchObject({
         cluster_name: 'orlop',
         partitioning: { algorithm: 'consistent-hashing' },
@@ -138,7 +132,7 @@ describe('one cluster, whose nodes die in the last tests', () => {
     const [a, , c] = cluster.abc;
     await c.stop('SIGKILL');
     await waitForView(a, 'a alive, b alive, c dead');
-    const { health } = await status(a);
+    const { health } = await fetchStatus(a);
     expect(health.overall).toBe('degraded');
     expect(health.issues[0]).toMatch(/^c has been dead for \d+ s$/);
     const forget = ['cluster', 'forget', 'c', '--url', a.url];

@@ -1,13 +1,13 @@
 /** Clock skew detection and correction. libfaketime shifts the clocks of running nodes. */
 
-import { once } from 'node:events';
 import { createServer } from 'node:http';
-import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
-import { afterAll, expect, it, onTestFinished } from 'vitest';
+import { afterAll, expect, it } from 'vitest';
 import { Skew, skewProblem } from '../../faults/cluster/skew.js';
+import { listenInTest } from '../../support/listen.js';
 import { tempDir } from '../../support/tempDir.js';
+import { fetchMetric } from '../support/documents.js';
 import { NEAREST } from '../support/httpRequest.js';
 import { openNotifySocket } from '../support/notifySocket.js';
 import type { TestServer } from '../support/server.js';
@@ -48,9 +48,7 @@ async function startConsulAgent(): Promise<{ flags: string[]; check: () => strin
     if (request.url?.includes('/check/update/')) check = JSON.parse(body).Status;
     response.end();
   });
-  await once(agent.listen(0, '127.0.0.1'), 'listening');
-  onTestFinished(() => agent.close().closeAllConnections());
-  const url = `http://127.0.0.1:${(agent.address() as AddressInfo).port}`;
+  const url = `http://127.0.0.1:${await listenInTest(agent)}`;
   return { flags: ['--discovery', 'consul', '--consul-url', url], check: () => check };
 }
 
@@ -127,10 +125,7 @@ it('a node that restarts with a clock that is ahead keeps its durable keys', asy
   const request = { method: 'PUT', body: 'x', headers: { 'orlop-level': 'all' } };
   const write = () => fetch(`${cluster.at(0).httpUrl}/v1/keys/session?ttl=1h`, request);
   await expect.poll(async () => (await write()).status).toBe(204);
-  const countKeys = async (): Promise<number> => {
-    const metrics = await (await fetch(`${cluster.at(2).httpUrl}/metrics`)).text();
-    return Number(/^orlop_keys (\d+)$/m.exec(metrics)?.[1]);
-  };
+  const countKeys = () => fetchMetric(cluster.at(2), 'orlop_keys');
   const keys = await countKeys();
   expect(keys).toBeGreaterThan(0);
   await cluster.stop('SIGTERM');

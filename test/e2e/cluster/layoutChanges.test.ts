@@ -3,10 +3,11 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, it, onTestFinished } from 'vitest';
 import { connect } from '../../../src/client/index.js';
-import type { StatusDocument } from '../../../src/protocol/http/clusterDocuments.js';
-import { RespClient } from '../../support/respClient.js';
+import { openDatabase } from '../../support/openClient.js';
+import type { RespClient } from '../../support/respClient.js';
 import { tempDir } from '../../support/tempDir.js';
 import { orlop } from '../support/cli.js';
+import { fetchStatus } from '../support/documents.js';
 import { startServer, type TestServer } from '../support/server.js';
 import { TestCluster } from '../support/testCluster.js';
 
@@ -22,29 +23,20 @@ const cluster = TestCluster.shared((name) => [
 const change = ({ url }: TestServer, ...args: string[]) =>
   orlop(['cluster', ...args, '--url', url, '--timeout', '60s']);
 
-async function statusOf({ httpUrl } = cluster.at(0)): Promise<StatusDocument> {
-  return (await (await fetch(`${httpUrl}/cache/cluster/status`)).json()) as StatusDocument;
-}
+const statusOf = (server = cluster.at(0)) => fetchStatus(server);
 
 const untilHealthy = () =>
   expect.poll(async () => (await statusOf()).health.issues, { interval: 250 }).toEqual([]);
 
-async function open({ respPort }: TestServer, database: number): Promise<RespClient> {
-  const client = await RespClient.connect(respPort);
-  onTestFinished(() => client.close());
-  await client.call('SELECT', database);
-  return client;
-}
-
 it('a database becomes unsharded once it is empty, under a waiting worker', async () => {
   await untilHealthy();
   const [a, b, c] = cluster.abc;
-  const client = await open(b, 2);
+  const client = await openDatabase(b.respPort, 2);
   await client.call('SET', 'a', 1);
   expect(await client.raw('RENAME', 'a', 'b')).toMatch(/^-CROSSSLOT/);
   expect((await change(a, 'unshard', '2')).stderr).toMatch(/[abc] has keys in database 2/);
   await client.call('FLUSHDB');
-  const popped = (await open(c, 2)).call('BLPOP', 'jobs', 0);
+  const popped = (await openDatabase(c.respPort, 2)).call('BLPOP', 'jobs', 0);
   expect(await change(c, 'unshard', '2,3')).toMatchObject({ code: 0 });
   expect(await client.call('RPUSH', 'new', 'job')).toBe(1);
   expect(await client.call('RENAME', 'new', 'jobs')).toBe('OK');
@@ -65,7 +57,10 @@ it('a single node keeps the change, whatever its flag says at the next start', a
 
 /** Writers of each kind of key. The result stops them, and checks their acknowledged writes. */
 async function startLoad(prefix: string): Promise<() => Promise<string[]>> {
-  const [filler, queue] = [await open(cluster.at(0), 1), await open(cluster.at(2), 2)];
+  const [filler, queue] = [
+    await openDatabase(cluster.at(0).respPort, 1),
+    await openDatabase(cluster.at(2).respPort, 2),
+  ];
   const native = connect(cluster.at(0).url);
   onTestFinished(() => native.close());
   let filled = 0;
@@ -88,7 +83,7 @@ async function startLoad(prefix: string): Promise<() => Promise<string[]>> {
       if (result instanceof Error) failures.push(`${kind}: ${result.message}`);
       return result;
     };
-    const cache = await open(cluster.at(0), 1);
+    const cache = await openDatabase(cluster.at(0).respPort, 1);
     const written: string[] = [];
     for (let n = 0; isRunning; await sleep(5)) {
       const key = `${prefix}${n++}`;

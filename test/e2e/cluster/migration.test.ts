@@ -3,8 +3,9 @@ import { describe, expect, it } from 'vitest';
 import { tempDir } from '../../support/tempDir.js';
 import { orlop } from '../support/cli.js';
 import { fetchNodes, waitForView } from '../support/cluster.js';
+import { fetchMetric, fetchStatus } from '../support/documents.js';
 import { httpRequest, NEAREST } from '../support/httpRequest.js';
-import { fetchMetric, type TestServer } from '../support/server.js';
+import type { TestServer } from '../support/server.js';
 import { TestCluster } from '../support/testCluster.js';
 
 const KEYS = 1_500;
@@ -54,9 +55,8 @@ async function expectAll(server: TestServer, extra: ReadonlyMap<string, string>)
   expect(lost).toEqual([]);
 }
 
-async function keyCounts(server: TestServer): Promise<Record<string, number>> {
-  const reply = await fetch(`${server.httpUrl}/cache/cluster/status`);
-  const { nodes } = (await reply.json()) as { nodes: { id: string; keys: number }[] };
+async function keyCounts(server: TestServer): Promise<Record<string, number | null>> {
+  const { nodes } = await fetchStatus(server);
   return Object.fromEntries(nodes.map(({ id, keys }) => [id, keys]));
 }
 

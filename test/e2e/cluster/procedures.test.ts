@@ -18,7 +18,8 @@ import {
   writeCacheKeys,
   writeContents,
 } from '../support/contents.js';
-import { fetchMetric, type TestServer } from '../support/server.js';
+import { fetchMetric, fetchStatus } from '../support/documents.js';
+import type { TestServer } from '../support/server.js';
 import { TestCluster } from '../support/testCluster.js';
 import { withClient } from '../support/withClient.js';
 
@@ -42,9 +43,8 @@ class Operator {
     return this.cluster.launch(NAMES.indexOf(name), ports, flags);
   }
 
-  async status(name: string): Promise<StatusDocument> {
-    const response = await fetch(`${this.node(name).httpUrl}/cache/cluster/status`);
-    return (await response.json()) as StatusDocument;
+  status(name: string): Promise<StatusDocument> {
+    return fetchStatus(this.node(name));
   }
 
   try(name: string, ...args: string[]) {

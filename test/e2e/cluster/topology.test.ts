@@ -1,14 +1,15 @@
 /** Consensus on the topology: bootstrap, joins, restarts and loss of the majority. */
 import { setTimeout as wait } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';
+import type { TopologySummary } from '../../../src/protocol/http/clusterDocuments.js';
 import { tempDir } from '../../support/tempDir.js';
 import { waitFor } from '../../support/waitFor.js';
-import { fetchNodes, NO_IO_THREADS, type TopologyJson, waitForView } from '../support/cluster.js';
+import { fetchNodes, NO_IO_THREADS, waitForView } from '../support/cluster.js';
 import { startServer, type TestServer } from '../support/server.js';
 import { startTemporaryServer } from '../support/temporaryServer.js';
 import { TestCluster } from '../support/testCluster.js';
 
-async function fetchTopology(server: TestServer): Promise<TopologyJson | undefined> {
+async function fetchTopology(server: TestServer): Promise<TopologySummary | undefined> {
   return (await fetchNodes(server)).topology;
 }
 
@@ -16,14 +17,14 @@ async function fetchTopology(server: TestServer): Promise<TopologyJson | undefin
 async function waitForTopology(
   servers: readonly TestServer[],
   members: string,
-): Promise<TopologyJson> {
+): Promise<TopologySummary> {
   return waitFor(async () => {
     const all = await Promise.all(servers.map(fetchTopology));
     const [first] = all;
     expect(first?.members.map(({ id }) => id).join(' ')).toBe(members);
     for (const other of all)
       expect(other).toMatchObject({ cluster: first?.cluster, version: first?.version });
-    return first as TopologyJson;
+    return first as TopologySummary;
   });
 }
 

@@ -4,13 +4,15 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { connect } from '../../../src/client/index.js';
-import type { StatusDocument } from '../../../src/protocol/http/clusterDocuments.js';
-import { RespClient } from '../../support/respClient.js';
+import { openDatabase } from '../../support/openClient.js';
+import type { RespClient } from '../../support/respClient.js';
 import { tempDir } from '../../support/tempDir.js';
 import { waitFor } from '../../support/waitFor.js';
 import { orlop } from '../support/cli.js';
+import { fetchKeyCount, fetchStatus } from '../support/documents.js';
 import { RESP_PORT_FLAGS, respClusterPortOf, scanAll } from '../support/respPorts.js';
-import { startServer, type TestServer } from '../support/server.js';
+import type { TestServer } from '../support/server.js';
+import { startTemporaryServer } from '../support/temporaryServer.js';
 import { TestCluster } from '../support/testCluster.js';
 
 const KEYS = Array.from({ length: 300 }, (_, n) => `key:${n}`).sort();
@@ -29,14 +31,7 @@ const cluster = TestCluster.shared((name) => [
   ...['--memory', '32mb', '--arenas', name === 'c' ? '1' : '2'],
 ]);
 
-async function open(port: number, database: number): Promise<RespClient> {
-  const client = await RespClient.connect(port);
-  onTestFinished(() => client.close());
-  await client.call('SELECT', database);
-  return client;
-}
-
-const through = (n: number, database = 2) => open(cluster.at(n).respPort, database);
+const through = (n: number, database = 2) => openDatabase(cluster.at(n).respPort, database);
 const cli = (server: TestServer, ...args: string[]) => orlop([...args, '--url', server.url]);
 
 async function send(client: RespClient, ...commands: string[]): Promise<string[]> {
@@ -44,10 +39,7 @@ async function send(client: RespClient, ...commands: string[]): Promise<string[]
   return frames.map(({ raw }) => raw.replaceAll('\r\n', ' ').trim());
 }
 
-async function statusOf(n = 0): Promise<StatusDocument> {
-  const response = await fetch(`${cluster.at(n).httpUrl}/cache/cluster/status`);
-  return (await response.json()) as StatusDocument;
-}
+const statusOf = (n = 0) => fetchStatus(cluster.at(n));
 
 /** The indexes of the nodes that own a database, the master first. */
 async function ownersOf(database: number): Promise<number[]> {
@@ -56,13 +48,7 @@ async function ownersOf(database: number): Promise<number[]> {
 }
 
 /** The keys of database 2 in each node's own store. */
-function copies(): Promise<number[]> {
-  const counts = cluster.servers.map(async ({ httpUrl }) => {
-    const page = await (await fetch(`${httpUrl}/metrics`)).text();
-    return Number(/^orlop_database_keys\{.*database="2".*\} (\d+)/m.exec(page)?.[1] ?? 0);
-  });
-  return Promise.all(counts);
-}
+const copies = () => Promise.all(cluster.servers.map((server) => fetchKeyCount(server, 2)));
 
 async function expectOnlyOnOwners(): Promise<void> {
   const owners = await ownersOf(2);
@@ -116,7 +102,7 @@ describe.each([0, 1, 2])('through node %i', (n) => {
   });
 
   it('the cluster port forwards', async () => {
-    const client = await open(respClusterPortOf(cluster.at(n)), 2);
+    const client = await openDatabase(respClusterPortOf(cluster.at(n)), 2);
     const transaction = ['MULTI', ...KEYS.slice(0, 20).map((key) => `EXISTS ${key}`), 'EXEC'];
     expect((await send(client, ...transaction)).at(-1)).toBe(`*20${' :1'.repeat(20)}`);
     expect(await client.call('CLUSTER', 'KEYSLOT', 'a')).toBe(2560);
@@ -181,15 +167,18 @@ it('a replica takes over, and a master that has lost its disk gets all keys back
 });
 
 it('backups restore to and from a node without unsharded databases', async () => {
-  const other = await startServer({ flags: ['--name', 'y', '--threads', '0', '--resp-port', '0'] });
-  onTestFinished(async () => void (await other.stop('SIGKILL')));
+  const other = await startTemporaryServer({
+    flags: ['--name', 'y', '--threads', '0', '--resp-port', '0'],
+  });
   const copy = async (from: TestServer, to: TestServer): Promise<void> => {
     const file = join(tempDir(), 'backup.orlop');
     await waitFor(async () => expect((await cli(from, 'backup', file, '--cluster')).code).toBe(0));
     expect(await cli(to, 'restore', file)).toMatchObject({ code: 0 });
   };
   await copy(cluster.at(0), other);
-  expect(await (await open(other.respPort, 2)).call('EVAL', INCREMENT_ALL, 0)).toBe(KEYS.length);
+  expect(await (await openDatabase(other.respPort, 2)).call('EVAL', INCREMENT_ALL, 0)).toBe(
+    KEYS.length,
+  );
   const client = await through(0);
   expect(await client.call('FLUSHDB')).toBe('OK');
   await copy(other, cluster.at(0));

@@ -2,6 +2,7 @@
 import { randomBytes } from 'node:crypto';
 import { expect } from 'vitest';
 import { systemRandom } from '../../../src/base/random.js';
+import type { MembersDocument } from '../../../src/protocol/http/clusterDocuments.js';
 import { hashPassword } from '../../../src/security/credentialHashing.js';
 import { byTier } from '../../support/tier.js';
 import { waitFor } from '../../support/waitFor.js';
@@ -12,7 +13,6 @@ import {
   type TestCertificate,
   writeCertificate,
 } from '../support/certificates.js';
-import type { NodesJson } from '../support/cluster.js';
 import { NO_FAULTS } from '../support/cluster.js';
 import { freePorts } from '../support/ports.js';
 import { keyOf, SecretFolder, usersFile } from '../support/security.js';
@@ -94,7 +94,9 @@ export class SecureCluster {
   }
 
   async #stateOf(server: TestServer): Promise<string> {
-    const { topology } = JSON.parse(await this.fetch(server, '/cache/cluster/nodes')) as NodesJson;
+    const { topology } = JSON.parse(
+      await this.fetch(server, '/cache/cluster/nodes'),
+    ) as MembersDocument;
     const { recovering } = JSON.parse(await this.fetch(server, '/cache/replication'));
     const state = [
       topology?.migrating ? 'migrating' : 'stable',

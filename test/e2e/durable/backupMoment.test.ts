@@ -5,13 +5,13 @@
 import { writeFileSync } from 'node:fs';
 import { request as httpRequest, type IncomingMessage } from 'node:http';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { messageOf } from '../../../src/base/errors.js';
-import type { StatusDocument } from '../../../src/protocol/http/clusterDocuments.js';
-import { RespClient } from '../../support/respClient.js';
+import { openDatabase } from '../../support/openClient.js';
 import { tempDir } from '../../support/tempDir.js';
 import { waitFor } from '../../support/waitFor.js';
 import { orlop } from '../support/cli.js';
+import { fetchStatus } from '../support/documents.js';
 import { keyFlags } from '../support/keyFile.js';
 import { RESP_PORT_FLAGS } from '../support/respPorts.js';
 import { startServer, type TestServer } from '../support/server.js';
@@ -64,15 +64,8 @@ const range = (from: number, to: number): number[] =>
 
 const folder = tempDir();
 
-async function open(server: TestServer, database: number): Promise<RespClient> {
-  const client = await RespClient.connect(server.respPort);
-  onTestFinished(() => client.close());
-  await client.call('SELECT', database);
-  return client;
-}
-
 async function fill(server: TestServer, { database, groups, fillers }: Workload): Promise<void> {
-  const client = await open(server, database);
+  const client = await openDatabase(server.respPort, database);
   expect(await client.call('FLUSHDB')).toBe('OK');
   const value = 'x'.repeat(FILLER_BYTES);
   for (const group of groups) {
@@ -85,7 +78,10 @@ async function fill(server: TestServer, { database, groups, fillers }: Workload)
 async function startWriters(server: TestServer, { database, groups }: Workload) {
   let isRunning = true;
   const steps = groups.map(() => 0);
-  const clients = [await open(server, database), await open(server, database)];
+  const clients = [
+    await openDatabase(server.respPort, database),
+    await openDatabase(server.respPort, database),
+  ];
   const loops = clients.map(async (client) => {
     while (isRunning) {
       for (const [at, group] of groups.entries()) {
@@ -136,7 +132,7 @@ async function backUpWhileWriting(writing: TestServer, reading: TestServer, work
 }
 
 async function clear(server: TestServer): Promise<void> {
-  expect(await (await open(server, 0)).call('FLUSHALL')).toBe('OK');
+  expect(await (await openDatabase(server.respPort, 0)).call('FLUSHALL')).toBe('OK');
 }
 
 async function restore(server: TestServer, backup: Buffer, query = ''): Promise<void> {
@@ -146,7 +142,7 @@ async function restore(server: TestServer, backup: Buffer, query = ''): Promise<
 }
 
 async function expectOneMoment(server: TestServer, workload: Workload, acknowledged: number[]) {
-  const client = await open(server, workload.database);
+  const client = await openDatabase(server.respPort, workload.database);
   for (const [at, group] of workload.groups.entries()) {
     const n = Number(await client.call('GET', `${group}steps`));
     expect(n).toBeGreaterThanOrEqual(acknowledged[at] as number);
@@ -208,7 +204,10 @@ describe('a single node', () => {
 
   it('undoes the keys from before a FLUSHDB, and no others', async () => {
     await Promise.all([fill(source, ONE_GROUP), clear(target)]);
-    const [client, restored] = [await open(source, UNSHARDED), await open(target, UNSHARDED)];
+    const [client, restored] = [
+      await openDatabase(source.respPort, UNSHARDED),
+      await openDatabase(target.respPort, UNSHARDED),
+    ];
     await restored.call('SET', 'unrelated', 1);
     const commands = [['FLUSHDB'], ['SET', 'after', '1']];
     await restore(target, await backUp(source, () => client.pipeline(commands)));
@@ -220,8 +219,7 @@ describe('a cluster with more nodes than copies', () => {
   const cluster = TestCluster.shared(FLAGS, 4);
 
   async function roles(): Promise<{ master: TestServer; other: TestServer }> {
-    const response = await fetch(`${cluster.at(0).httpUrl}/cache/cluster/status`);
-    const { partitioning } = (await response.json()) as StatusDocument;
+    const { partitioning } = await fetchStatus(cluster.at(0));
     const owners = partitioning.unsharded_databases?.[0]?.owners.map((it) => 'abcd'.indexOf(it));
     const other = range(0, 3).find((n) => !owners?.includes(n));
     return { master: cluster.at(owners?.[0] ?? -1), other: cluster.at(other ?? -1) };

@@ -1,10 +1,11 @@
 /** Scripts and transactions beyond the budget of work, in a durable database on three nodes. */
 import { join } from 'node:path';
-import { expect, it, onTestFinished } from 'vitest';
-import type { StatusDocument } from '../../../src/protocol/http/clusterDocuments.js';
-import { plainValue, RespClient } from '../../support/respClient.js';
+import { expect, it } from 'vitest';
+import { openDatabase } from '../../support/openClient.js';
+import { plainValue, type RespClient } from '../../support/respClient.js';
 import { tempDir } from '../../support/tempDir.js';
 import { fetchNodes } from '../support/cluster.js';
+import { fetchStatus } from '../support/documents.js';
 import { TestCluster } from '../support/testCluster.js';
 
 /** The deletes of their absent keys would exceed a feed. */
@@ -31,16 +32,10 @@ const cluster = TestCluster.shared((name) => [
   ...['--unsharded-databases', '2', '--quota', '2=48mb:noeviction'],
 ]);
 
-async function through(n: number, database = 2): Promise<RespClient> {
-  const client = await RespClient.connect(cluster.at(n).respPort);
-  onTestFinished(() => client.close());
-  await client.call('SELECT', database);
-  return client;
-}
+const through = (n: number, database = 2) => openDatabase(cluster.at(n).respPort, database);
 
 async function throughReplica(): Promise<RespClient> {
-  const response = await fetch(`${cluster.at(0).httpUrl}/cache/cluster/status`);
-  const { partitioning } = (await response.json()) as StatusDocument;
+  const { partitioning } = await fetchStatus(cluster.at(0));
   return through('abc'.indexOf(partitioning.unsharded_databases?.[0]?.owners[1] ?? ''));
 }
 

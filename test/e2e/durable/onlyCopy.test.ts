@@ -1,16 +1,15 @@
 /** A node with the only copy of a durable database's writes is given up only by an operator. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, it } from 'vitest';
-import type { StatusDocument } from '../../../src/protocol/http/clusterDocuments.js';
 import { orlop } from '../support/cli.js';
+import { fetchStatus } from '../support/documents.js';
 import { TestCluster } from '../support/testCluster.js';
 
 const FLAGS = ['--replicas', '1', '--quota', '0=4mb:noeviction', '--unsharded-databases', '0'];
 
 it('it neither resigns nor is replaced, and forget says what it gives up', async () => {
   const cluster = await TestCluster.start([...FLAGS, '--replace-after', '1s']);
-  const statusAt = async (n: number) =>
-    (await (await fetch(`${cluster.at(n).httpUrl}/cache/cluster/status`)).json()) as StatusDocument;
+  const statusAt = (n: number) => fetchStatus(cluster.at(n));
   const id = (await statusAt(0)).partitioning?.unsharded_databases?.[0]?.owners[0] ?? '';
   const owner = 'abc'.indexOf(id);
   const other = (owner + 1) % 3;

@@ -1,5 +1,6 @@
 /** Kills a loaded node, and checks that no acknowledged write is undone. `KILLS=100` repeats it. */
 import { describe, expect, it, onTestFinished } from 'vitest';
+import { openClient } from '../../support/openClient.js';
 import { RespClient } from '../../support/respClient.js';
 import { upTo } from '../../support/stores.js';
 import { tempDir } from '../../support/tempDir.js';
@@ -64,8 +65,7 @@ async function loadAndKill(server: TestServer, round: number): Promise<Visitor[]
 }
 
 async function checkAll(visitors: readonly Visitor[], server: TestServer): Promise<void> {
-  const client = await RespClient.connect(respPortOf(server));
-  onTestFinished(() => client.close());
+  const client = await openClient(respPortOf(server));
   for (const visitor of visitors) await visitor.check(client);
 }
 

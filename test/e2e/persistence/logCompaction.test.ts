@@ -1,10 +1,9 @@
-import { readdirSync, statSync } from 'node:fs';
-import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { type Client, connect } from '../../../src/client/index.js';
-import { useTempDir } from '../../support/tempDir.js';
+import { bytesIn, useTempDir } from '../../support/tempDir.js';
 import { orlop } from '../support/cli.js';
-import { fetchMetric, startServer, type TestServer } from '../support/server.js';
+import { fetchMetric } from '../support/documents.js';
+import { startServer, type TestServer } from '../support/server.js';
 
 const temp = useTempDir();
 
@@ -13,15 +12,6 @@ const KEYS = 2000;
 
 const start = (...flags: string[]): Promise<TestServer> =>
   startServer({ flags: [...FLAGS, '--data-dir', temp.dataDir, ...flags] });
-
-/** Total size of the data directory. */
-function dataDirBytes(): number {
-  // The temporary manifest may disappear between the listing and the stat.
-  const sizes = readdirSync(temp.dataDir).map((name) => {
-    return statSync(join(temp.dataDir, name), { throwIfNoEntry: false })?.size ?? 0;
-  });
-  return sizes.reduce((sum, bytes) => sum + bytes, 0);
-}
 
 /** Sets every key `rounds` times, and deletes some. */
 async function overwrite(client: Client, from: number, rounds: number): Promise<void> {
@@ -49,7 +39,7 @@ it('compaction bounds the log size and loses nothing in a crash', async () => {
   let server = await start('--fsync', 'always', '--threads', '2');
   let client = connect(server.url, { timeoutMs: 20_000 });
   await overwrite(client, 0, 21);
-  await expect.poll(dataDirBytes).toBeLessThan(10_000_000);
+  await expect.poll(() => bytesIn(temp.dataDir)).toBeLessThan(10_000_000);
   // The number of compactions depends on the write rate.
   await expect.poll(() => fetchMetric(server, 'orlop_log_compactions_total')).toBeGreaterThan(0);
   await expect

@@ -1,16 +1,17 @@
-import { readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as wait } from 'node:timers/promises';
 import { afterEach, describe, expect, it } from 'vitest';
-import { type Client, connect } from '../../../src/client/index.js';
+import type { Client } from '../../../src/client/index.js';
 import { RespClient } from '../../support/respClient.js';
-import { useTempDir } from '../../support/tempDir.js';
+import { bytesIn, useTempDir } from '../../support/tempDir.js';
 import { byTier, VARIANT } from '../../support/tier.js';
 import { orlop } from '../support/cli.js';
 import { httpRequest } from '../support/httpRequest.js';
 import { SLOW_SUITE_LISTENERS } from '../support/listeners.js';
 import { get, RawSocket } from '../support/rawSocket.js';
 import { startServer, type TestServer } from '../support/server.js';
+import { withClient } from '../support/withClient.js';
 
 /** Two thirds of the keys do not fit in memory. */
 const KEYS = 24_000;
@@ -30,15 +31,6 @@ const start = async (...flags: string[]): Promise<void> => {
 
 const valueFor = (n: number, round = 0): string => `${n}:${round}:`.padEnd(3000, `${n} `);
 
-async function withClient<T>(work: (client: Client) => Promise<T>): Promise<T> {
-  const client = connect(server.url, { timeoutMs: 20_000 });
-  try {
-    return await work(client);
-  } finally {
-    await client.close();
-  }
-}
-
 /** Stores keys and waits until they are logged. */
 async function store(client: Client, from: number, count: number, round = 0): Promise<void> {
   const before = (await stats()).log.records;
@@ -53,14 +45,6 @@ async function store(client: Client, from: number, count: number, round = 0): Pr
 
 async function fill(client: Client): Promise<void> {
   for (let from = 0; from < KEYS; from += 500) await store(client, from, 500);
-}
-
-/** Total size of the data directory. */
-function dataDirBytes(): number {
-  const sizes = readdirSync(temp.dataDir).map((name) => {
-    return statSync(join(temp.dataDir, name), { throwIfNoEntry: false })?.size ?? 0;
-  });
-  return sizes.reduce((sum, bytes) => sum + bytes, 0);
 }
 
 interface TierStats {
@@ -99,7 +83,7 @@ async function count(client: Client, from = 0, to = KEYS, round = 0): Promise<nu
 describe.each(SLOW_SUITE_LISTENERS)('the disk tier ($name)', ({ flags }) => {
   it('reads evicted values back and supports every command on them', async () => {
     await start(...flags, ...MEMORY);
-    await withClient(async (client) => {
+    await withClient(server, async (client) => {
       await fill(client);
       expect((await stats()).tier.items).toBeGreaterThan(KEYS / 4);
       expect(await count(client)).toBe(KEYS);
@@ -157,7 +141,7 @@ describe('the disk tier', () => {
   it('sends many large values to a slow reader', VARIANT, async () => {
     await start();
     const keys = Array.from({ length: 100 }, (_, n) => `key ${n}`);
-    await withClient(async (client) => {
+    await withClient(server, async (client) => {
       for (const key of keys) await client.set(key, 'x'.repeat(1_000_000));
     });
     const socket = await RawSocket.connect(server.url);
@@ -172,12 +156,12 @@ describe('the disk tier', () => {
 
   it('survives a restart and a crash, including a change of arena count', VARIANT, async () => {
     await start('--arenas', '2');
-    await withClient(fill);
+    await withClient(server, fill);
     for (const signal of ['SIGTERM', 'SIGKILL'] as const) {
       await wait(1500);
       await server.stop(signal);
       await start();
-      await withClient(async (client) => {
+      await withClient(server, async (client) => {
         expect(await count(client)).toBeGreaterThan(KEYS * 0.9);
         expect((await stats()).tier.hits).toBeGreaterThan(KEYS / 4);
         await client.del('key 3');
@@ -188,7 +172,7 @@ describe('the disk tier', () => {
 
   it('never returns wrong values when its files are deleted or corrupted', VARIANT, async () => {
     await start();
-    await withClient(async (client) => {
+    await withClient(server, async (client) => {
       await fill(client);
       const files = readdirSync(temp.dataDir)
         .filter((name) => name.endsWith('.orlop'))
@@ -215,7 +199,7 @@ describe('the disk tier', () => {
   const policies = byTier({ ci: ['lru'], nightly: ['lru', 'lfu', 'tinylfu', 'fifo'] });
   it.each(policies)('works with %s', VARIANT, async (policy) => {
     await start('--policy', policy);
-    await withClient(async (client) => {
+    await withClient(server, async (client) => {
       await fill(client);
       expect(await count(client)).toBe(KEYS);
       const { tier } = await stats();
@@ -226,7 +210,7 @@ describe('the disk tier', () => {
 
   it('is backed up without promoting items to memory', VARIANT, async () => {
     await start();
-    await withClient(fill);
+    await withClient(server, fill);
     const before = (await stats()).tier;
     const file = join(temp.dataDir, '..', 'all.orlop');
     const saved = await orlop(['backup', file, '--url', server.url, '--json']);
@@ -240,15 +224,15 @@ describe('the disk tier', () => {
     const [sizeBytes, memoryBytes] = [32 * 2 ** 20, 16 * 2 ** 20];
     await start('--tier', 'ssd:32mb', '--memory', '16mb');
     let peakBytes = 0;
-    await withClient(async (client) => {
+    await withClient(server, async (client) => {
       for (let round = 0; round < 3; round++) {
         for (let from = 0; from < KEYS / 2; from += 250) {
           await store(client, from, 250, round);
-          peakBytes = Math.max(peakBytes, dataDirBytes());
+          peakBytes = Math.max(peakBytes, bytesIn(temp.dataDir));
         }
       }
       await expect
-        .poll(dataDirBytes)
+        .poll(() => bytesIn(temp.dataDir))
         .toBeLessThan(0.9 * sizeBytes + 2.5 * memoryBytes + 8 * 2 ** 20);
       // The latest writes are retained, up to three fifths of the tier size plus the memory.
       const last = Math.floor((0.5 * sizeBytes) / 3100);
@@ -266,7 +250,7 @@ describe('the disk tier', () => {
       const shares: number[] = [];
       for (const count of [400, 150]) {
         await start('--tier', 'ssd:128mb', '--threads', '2');
-        await withClient(async (client) => {
+        await withClient(server, async (client) => {
           for (let n = 0; n < count; n++) {
             await client.set(`key ${shares.length}`, value);
             let now = await stats();

@@ -4,7 +4,7 @@
  */
 import { beforeAll, expect, it, onTestFinished } from 'vitest';
 import { connect } from '../../../src/client/index.js';
-import { RespClient } from '../../support/respClient.js';
+import { openClient } from '../../support/openClient.js';
 import { ADAPTERS } from '../conformance/adapters.js';
 import { portOf } from '../conformance/secureCluster.js';
 import { orlop } from '../support/cli.js';
@@ -22,11 +22,7 @@ const cluster = TestCluster.shared(
   2,
 );
 
-async function redis(port = cluster.at(0).respPort): Promise<RespClient> {
-  const client = await RespClient.connect(port);
-  onTestFinished(() => client.close());
-  return client;
-}
+const redis = (port = cluster.at(0).respPort) => openClient(port);
 
 async function status() {
   return JSON.parse(await (await fetch(`${cluster.at(0).httpUrl}/cache/cluster/status`)).text());

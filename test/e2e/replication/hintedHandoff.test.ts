@@ -5,6 +5,7 @@ import { expect, it } from 'vitest';
 import { HINT_FILE } from '../../../src/cluster/replication/hints/hintFile.js';
 import { tempDir } from '../../support/tempDir.js';
 import { variants } from '../../support/tier.js';
+import { fetchMetric } from '../support/documents.js';
 import type { TestServer } from '../support/server.js';
 import { TestCluster } from '../support/testCluster.js';
 
@@ -13,10 +14,8 @@ const KEY = 'known-key-';
 const KNOWN = 'a value that is never in a file';
 const SECRET = Buffer.alloc(32, 7).toString('base64');
 
-async function metric({ httpUrl }: TestServer, name: string): Promise<number> {
-  const page = await (await fetch(`${httpUrl}/metrics`)).text();
-  return Number(new RegExp(`^${name}(?:\\{[^}]*"b"[^}]*\\})? (.+)$`, 'm').exec(page)?.[1] ?? NaN);
-}
+const metric = (server: TestServer, name: string) =>
+  fetchMetric(server, new RegExp(`^${name}(\\{[^}]*"b"[^}]*\\})? `));
 
 /** Lists a node's files that contain the known key or value in plaintext. */
 async function leaks(folder: string): Promise<string[]> {

@@ -13,6 +13,7 @@ import { tempDir } from '../../support/tempDir.js';
 import { byTier, VARIANT } from '../../support/tier.js';
 import { waitFor } from '../../support/waitFor.js';
 import { orlop } from '../support/cli.js';
+import { fetchKeyCount, fetchMetric } from '../support/documents.js';
 import { GrpcClient } from '../support/grpcClient.js';
 import { PortForwarder } from '../support/portForwarder.js';
 import { RawSocket } from '../support/rawSocket.js';
@@ -74,10 +75,9 @@ class Region {
 
   /** The sum of a metric over the running nodes. */
   async metric(name: string): Promise<number> {
-    const values = this.running.map(async ({ httpUrl }) => {
-      const page = await (await fetch(`${httpUrl}/metrics`)).text();
-      return Number(new RegExp(`^orlop_remote_${name}\\{.*\\} (.+)$`, 'm').exec(page)?.[1]);
-    });
+    const values = this.running.map((server) =>
+      fetchMetric(server, new RegExp(`^orlop_remote_${name}\\{`)),
+    );
     return (await Promise.all(values)).reduce((a, b) => a + b);
   }
 
@@ -188,12 +188,9 @@ describe('two clusters of three nodes', VARIANT, () => {
   it('replicates a database that is unsharded in only one of them', async () => {
     const keys = keysOf('job');
     const copies = ({ cluster }: Region) =>
-      Promise.all(
-        cluster.servers.map(async ({ httpUrl }) => {
-          const page = await (await fetch(`${httpUrl}/metrics`)).text();
-          return Number(/^orlop_database_keys\{.*database="1".*\} (\d+)/m.exec(page)?.[1] ?? 0);
-        }),
-      ).then((counts) => counts.sort());
+      Promise.all(cluster.servers.map((server) => fetchKeyCount(server, 1))).then((counts) =>
+        counts.sort(),
+      );
     const sides = [east, west].map(({ cluster }) => connect(cluster.at(0).url, { database: 1 }));
     const [inEast, inWest] = sides as [Client, Client];
     try {

@@ -4,10 +4,10 @@
  */
 import { setTimeout as wait } from 'node:timers/promises';
 import { beforeEach, describe, expect, it } from 'vitest';
-import { slotOf } from '../../../src/base/slot.js';
 import { connect } from '../../../src/client/index.js';
 import { byTier } from '../../support/tier.js';
 import { waitForView } from '../support/cluster.js';
+import { fetchOwners } from '../support/documents.js';
 import { TestCluster } from '../support/testCluster.js';
 
 const STRATEGIES = byTier({ ci: ['multi-master'], nightly: ['multi-master', 'primary-replica'] });
@@ -17,13 +17,8 @@ const NAMES = 'abcde';
 
 /** Returns the node indexes of a key's owners. */
 async function ownersOf(cluster: TestCluster, key: string): Promise<number[]> {
-  const response = await fetch(`${cluster.at(0).httpUrl}/cache/partitioning`);
-  const { owners } = (await response.json()) as {
-    owners: { from: number; to: number; owners: string[] }[];
-  };
-  const slot = slotOf(Buffer.from(key));
-  const range = owners.find(({ from, to }) => from <= slot && slot <= to);
-  return (range?.owners ?? []).map((name) => NAMES.indexOf(name));
+  const lookUp = await fetchOwners(cluster.at(0));
+  return lookUp(key).map((name) => NAMES.indexOf(name));
 }
 
 /** Returns the number of increments that node `n` has executed locally. */

@@ -8,6 +8,7 @@ import { join } from 'node:path';
 import { afterAll, expect, it } from 'vitest';
 import { Skew, skewProblem } from '../../faults/cluster/skew.js';
 import { tempDir } from '../../support/tempDir.js';
+import { fetchStatus } from '../support/documents.js';
 import type { TestServer } from '../support/server.js';
 import { TestCluster } from '../support/testCluster.js';
 
@@ -18,9 +19,8 @@ const skew = new Skew();
 afterAll(() => skew.close());
 
 /** Returns the number of keys stored locally on node `name`. */
-async function keyCount(name: string, { httpUrl }: TestServer): Promise<number> {
-  const reply = await fetch(`${httpUrl}/cache/cluster/status`);
-  const { nodes } = (await reply.json()) as { nodes: { id: string; keys: number | null }[] };
+async function keyCount(name: string, server: TestServer): Promise<number> {
+  const { nodes } = await fetchStatus(server);
   return nodes.find(({ id }) => id === name)?.keys ?? -1;
 }
 

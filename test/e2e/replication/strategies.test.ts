@@ -1,9 +1,9 @@
 /** The `primary-replica` and `chain` strategies on three nodes, with node failures under load. */
 import { setTimeout as wait } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';
-import { slotOf } from '../../../src/base/slot.js';
 import { connect } from '../../../src/client/index.js';
 import { byTier } from '../../support/tier.js';
+import { fetchOwners } from '../support/documents.js';
 import type { TestServer } from '../support/server.js';
 import { startTemporaryServer } from '../support/temporaryServer.js';
 import { TestCluster } from '../support/testCluster.js';
@@ -12,20 +12,8 @@ const RESTORED_UNDER = byTier({ ci: ['primary-replica'], nightly: ['primary-repl
 /** Without pauses, the writers take all the CPU time that they can get. */
 const PAUSE_MS = byTier({ ci: 10, nightly: 0 });
 
-/** Looks up the owners of keys according to node `n`, primary or chain head first. */
-async function fetchOwners(cluster: TestCluster, n: number): Promise<(key: string) => string[]> {
-  const reply = await fetch(`${cluster.at(n).httpUrl}/cache/partitioning`);
-  const { owners } = (await reply.json()) as {
-    owners: { from: number; to: number; owners: string[] }[];
-  };
-  return (key) => {
-    const slot = slotOf(Buffer.from(key));
-    return owners.find(({ from, to }) => from <= slot && slot <= to)?.owners ?? [];
-  };
-}
-
 async function ownersOf(cluster: TestCluster, n: number, key: string): Promise<string[]> {
-  return (await fetchOwners(cluster, n))(key);
+  return (await fetchOwners(cluster.at(n)))(key);
 }
 
 const nodeIndex = (name: string): number => 'abc'.indexOf(name);
@@ -152,7 +140,7 @@ describe('primary-replica', () => {
     for (const key of keys) {
       await expect.poll(() => cluster.put(0, key, 'old', 'all')).toBe(204);
     }
-    const firsts = keys.map(await fetchOwners(cluster, 0));
+    const firsts = keys.map(await fetchOwners(cluster.at(0)));
     const keysLedByC = keys.filter((_, at) => firsts[at]?.[0] === 'c');
     expect(keysLedByC.length).toBeGreaterThan(20);
     await cluster.at(2).freeze();

@@ -1,5 +1,6 @@
 /** Helpers for clusters of node processes that gossip over loopback. */
 import { setTimeout as wait } from 'node:timers/promises';
+import type { MembersDocument } from '../../../src/protocol/http/clusterDocuments.js';
 import { httpRequest } from './httpRequest.js';
 import { startServer, type TestServer } from './server.js';
 
@@ -8,35 +9,6 @@ export const NO_IO_THREADS = ['--threads', '0'] as const;
 
 /** For a cluster in which no node fails, so that a busy machine cannot get one declared dead. */
 export const NO_FAULTS = ['--failure-timeout', '2m'] as const;
-
-/** A member in the response of `GET /cache/cluster/nodes`. */
-export interface MemberJson {
-  readonly id: string;
-  readonly boot_id: string;
-  readonly state: string;
-  readonly port: number;
-  readonly gossip_port: number;
-  readonly incarnation: number;
-  readonly zone: string;
-  readonly weight: number;
-}
-
-/** A node's current topology. */
-export interface TopologyJson {
-  readonly cluster: string;
-  readonly version: number;
-  readonly members: readonly { id: string; weight: number }[];
-  readonly migrating: boolean;
-}
-
-/** The response of `GET /cache/cluster/nodes`. */
-export interface NodesJson {
-  readonly cluster: string;
-  readonly self: string;
-  readonly nodes: readonly MemberJson[];
-  readonly seeds: readonly { address: string; id?: string; self: boolean }[];
-  readonly topology?: TopologyJson;
-}
 
 /** Starts a cluster node. Does not wait for it to join the cluster. */
 export function startMember(
@@ -58,7 +30,7 @@ export function startMember(
   });
 }
 
-export async function fetchNodes({ httpUrl }: TestServer): Promise<NodesJson> {
+export async function fetchNodes({ httpUrl }: TestServer): Promise<MembersDocument> {
   return JSON.parse(`${(await httpRequest(`${httpUrl}/cache/cluster/nodes`)).bytes}`);
 }
 

@@ -244,9 +244,3 @@ export async function startServer(options: ServerOptions = {}): Promise<TestServ
   };
   return { url, httpUrl, ...ports, pid, process: child, output, exited, stop, freeze };
 }
-
-/** Reads an unlabelled sample from `/metrics`. Returns NaN if it is absent. */
-export async function fetchMetric(server: TestServer, name: string): Promise<number> {
-  const text = await (await fetch(`${server.httpUrl}/metrics`)).text();
-  return Number(new RegExp(`^${name} (\\S+)$`, 'm').exec(text)?.[1]);
-}

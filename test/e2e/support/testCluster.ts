@@ -6,9 +6,10 @@
  * others join it with a migration. So tests share a cluster where they can (`TestCluster.shared`).
  */
 import { afterAll, beforeAll, expect, onTestFinished, TestRunner } from 'vitest';
+import type { MembersDocument } from '../../../src/protocol/http/clusterDocuments.js';
 import { byTier } from '../../support/tier.js';
 import { waitFor } from '../../support/waitFor.js';
-import { type NodesJson, startMember } from './cluster.js';
+import { startMember } from './cluster.js';
 import { type HttpOptions, httpRequest, NEAREST } from './httpRequest.js';
 import { freePorts } from './ports.js';
 import { type TestServer, THREADS } from './server.js';
@@ -163,7 +164,7 @@ export class TestCluster {
   async waitForTopology(nodes = [...this.ports.keys()]): Promise<void> {
     await this.#waitForEach(nodes, async (n) => {
       const { body } = await this.#request(n, '/cache/cluster/nodes');
-      const { topology } = JSON.parse(body) as NodesJson;
+      const { topology } = JSON.parse(body) as MembersDocument;
       expect([topology?.members.length, topology?.migrating]).toEqual([nodes.length, false]);
     });
   }

@@ -12,7 +12,7 @@ const BUCKET_ENTRIES = 15;
 const COLLIDING = ['twin 29008', 'twin 45479'] as const;
 
 /** Chooses `count` keys that hash to one bucket and sets the first `present` of them. */
-function fillBucket(fixture: Fixture, count: number, present: number): void {
+export function fillBucket(fixture: Fixture, count: number, present: number): void {
   const { bucket } = placementOf(fixture.world, 'k');
   fixture.world.keys.push(
     ...findKeys(fixture.world, count, (placement) => placement.bucket === bucket),

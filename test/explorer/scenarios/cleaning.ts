@@ -26,7 +26,7 @@ const S3FIFO = { ...SMALL, policy: 's3fifo' } as const;
 const OLD = taggedValue('old', 600);
 
 /** Fills the arena so that one more filler evicts `key`. */
-const untilEvicted =
+export const untilEvicted =
   (key: string, value = OLD) =>
   (fixture: Fixture): void => {
     fixture.run(0, set(key, value));
@@ -34,7 +34,7 @@ const untilEvicted =
   };
 
 /** Fills the arena so that one more filler relocates `key`. */
-const untilRelocated =
+export const untilRelocated =
   (key: string, value = OLD) =>
   (fixture: Fixture): void => {
     fixture.run(0, set(key, value));

@@ -19,7 +19,7 @@ import type { Run } from '../scheduler.js';
 const FEED = { memoryBytes: 310_000, feedBytes: 4096 } as const;
 
 /** Enables the feeds and sets a key. */
-const setWithFeed = (fixture: Fixture): void => {
+export const setWithFeed = (fixture: Fixture): void => {
   fixture.world.first.exports.setFeedConsumers(1);
   fixture.run(0, set('k', 'old'));
 };

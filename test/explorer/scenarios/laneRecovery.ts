@@ -7,7 +7,6 @@ import { START_MS } from '../../support/rig.js';
 import type { Request } from '../../support/wire.js';
 import { checkFeeds } from '../feed.js';
 import type { Fixture } from '../fixture.js';
-import { findKeys, placementOf } from '../keyPlacement.js';
 import {
   clear,
   filler,
@@ -24,6 +23,9 @@ import {
 } from '../requests.js';
 import { type ActorScript, type CoverageGoal, type Scenario, sends } from '../scenario.js';
 import type { Run } from '../scheduler.js';
+import { fillBucket } from './chains.js';
+import { untilEvicted, untilRelocated } from './cleaning.js';
+import { setWithFeed } from './feeds.js';
 
 const SMALL = { memoryBytes: 310_000, policy: 'fifo' } as const;
 const LARGE_BYTES = 1100;
@@ -43,35 +45,6 @@ const preset =
   (fixture: Fixture): void => {
     for (const request of requests) fixture.run(0, request);
   };
-
-/** Fills the arena so that one more filler evicts `k`. */
-const untilEvicted =
-  (value: string) =>
-  (fixture: Fixture): void => {
-    fixture.run(0, set('k', value));
-    fixture.fillUntil(0, filler, () => fixture.entryOf('k') === undefined);
-  };
-
-const untilRelocated = (fixture: Fixture): void => {
-  fixture.run(0, set('k', OLD));
-  for (let hits = 0; hits < 4; hits++) fixture.run(0, get('k'));
-  const at = fixture.entryOf('k')?.item.at;
-  fixture.fillUntil(0, filler, () => fixture.entryOf('k')?.item.at !== at);
-};
-
-/** Fills every entry of one bucket. */
-const fillBucket = (fixture: Fixture): void => {
-  const { bucket } = placementOf(fixture.world, 'k');
-  fixture.world.keys.push(
-    ...findKeys(fixture.world, 17, (placement) => placement.bucket === bucket),
-  );
-  for (const key of fixture.world.keys.slice(0, 15)) fixture.run(0, set(key, `old ${key}`));
-};
-
-const setWithFeed = (fixture: Fixture): void => {
-  fixture.world.first.exports.setFeedConsumers(1);
-  fixture.run(0, set('k', 'old'));
-};
 
 /** A value whose bytes from offset 7 look like a feed record that removes `j` at a high version. */
 const REMOVAL = `${'\0'.repeat(7)}(\0\0\0\x02\0\x01\0` + `${'\x7f'.repeat(8)}${'\0'.repeat(16)}j`;
@@ -163,7 +136,7 @@ export const DEATH_SCENARIOS: readonly Scenario[] = deaths([
   },
   {
     name: 'death while an overflow bucket is linked',
-    setup: fillBucket,
+    setup: (fixture) => fillBucket(fixture, 17, 15),
     actors: [
       function* (actor) {
         yield* actor.run(set(actor.keys[15] ?? '', 'a'));
@@ -179,7 +152,7 @@ export const DEATH_SCENARIOS: readonly Scenario[] = deaths([
     name: 'death of a cleaner that evicts',
     bound: 1,
     arena: SMALL,
-    setup: untilEvicted(OLD),
+    setup: untilEvicted('k', OLD),
     evicts: true,
     actors: [sends(racingFiller(0)), survives([swap('k', 'b')], [get('k'), racingFiller(1)])],
   },
@@ -187,7 +160,7 @@ export const DEATH_SCENARIOS: readonly Scenario[] = deaths([
     name: 'death of a cleaner that relocates',
     bound: 1,
     arena: { ...SMALL, policy: 's3fifo' },
-    setup: untilRelocated,
+    setup: untilRelocated('k', OLD),
     evicts: true,
     retainedKeys: ['k'],
     actors: [sends(racingFiller(0)), survives([get('k')], [swap('k', 'b'), racingFiller(1)])],
@@ -227,7 +200,7 @@ export const DEATH_SCENARIOS: readonly Scenario[] = deaths([
   {
     name: 'death of a cleaner of large values',
     arena: SMALL,
-    setup: untilEvicted(taggedValue('old', LARGE_BYTES)),
+    setup: untilEvicted('k', taggedValue('old', LARGE_BYTES)),
     evicts: true,
     actors: [
       sends(racingFiller(0)),

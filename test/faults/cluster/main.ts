@@ -5,8 +5,8 @@
  * Runs fault scenarios against a cluster of real nodes. Exits with 1 if a guarantee is violated.
  */
 import { appendFileSync, writeFileSync } from 'node:fs';
-import Table from 'cli-table3';
 import { positiveNumber } from '../../../bench/lib/commandLine.js';
+import { table } from '../../../bench/lib/report.js';
 import { type Operation, toJsonLines } from '../../support/linearizability.js';
 import { type Outcome, type Print, runSuite, type SuiteFlags, suiteCommand } from '../suite.js';
 import type { Results } from './results.js';
@@ -59,15 +59,10 @@ async function runOne(scenario: Scenario, seed: number, print: Print): Promise<O
 }
 
 function formatTable(results: readonly Result[]): string {
-  const table = new Table({
-    head: [...COLUMNS, 'calls', 'problems'],
-    style: { head: [], border: [] },
-  });
-  for (const result of results) {
-    const cells = COLUMNS.map((column) => String(result[column]));
-    table.push([...cells, String(result.calls), String(result.problems.length)]);
-  }
-  return table.toString();
+  const lines = results.map((result) =>
+    [...COLUMNS.map((column) => result[column]), result.calls, result.problems.length].map(String),
+  );
+  return table([...COLUMNS, 'calls', 'problems'], lines);
 }
 
 await runSuite({ scenarios: SCENARIOS, flags, runOne, summary: formatTable });

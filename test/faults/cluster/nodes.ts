@@ -12,7 +12,10 @@ import type { SocketFactory } from '../../../src/client/connection/socket.js';
 import { type Client, type ClientOptions, connect } from '../../../src/client/index.js';
 import { nodeSockets } from '../../../src/client/platform/nodeSocket.js';
 import { nodeTimers } from '../../../src/client/platform/nodeTimers.js';
-import type { StatusDocument } from '../../../src/protocol/http/clusterDocuments.js';
+import type {
+  MembersDocument,
+  StatusDocument,
+} from '../../../src/protocol/http/clusterDocuments.js';
 import {
   type HttpOptions,
   type HttpReply,
@@ -32,16 +35,6 @@ const POLL_MS = 100;
 const REQUEST_TIMEOUT_MS = 10_000;
 /** A generous timeout for waits that are not under test. */
 export const WAIT_TIMEOUT_MS = 90_000;
-
-/** A node's view of the cluster. */
-export interface ClusterView {
-  readonly nodes: readonly { readonly id: string; readonly state: string }[];
-  readonly topology?: {
-    readonly version: number;
-    readonly migrating: boolean;
-    readonly members: readonly { readonly id: string }[];
-  };
-}
 
 export interface NodesOptions {
   readonly flags?: readonly string[];
@@ -284,7 +277,7 @@ export class Nodes {
   }
 
   /** A node's view of the cluster. */
-  async viewOf(n: number): Promise<ClusterView> {
+  async viewOf(n: number): Promise<MembersDocument> {
     return JSON.parse((await this.#send(n, '/cache/cluster/nodes')).bytes.toString());
   }
 

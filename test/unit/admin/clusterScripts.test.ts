@@ -5,9 +5,8 @@ import { ClusterScripts } from '../../../src/admin/redis/clusterScripts.js';
 import { NodeScripts } from '../../../src/admin/redis/scriptCache.js';
 import { AdminRpc } from '../../../src/cluster/transport/adminRpc.js';
 import { RPC_BODY_MAX, type RpcHandler } from '../../../src/cluster/transport/rpc.js';
-import { ClusterView } from '../../../src/topology/view.js';
 import { ManualTimers } from '../../support/manualTimers.js';
-import { firstTopology, member } from '../cluster/support/clusters.js';
+import { firstTopology, member, viewIn } from '../cluster/support/clusters.js';
 
 const TOPOLOGY = firstTopology(['a', 'b', 'c'].map((id) => member(id)));
 
@@ -17,9 +16,7 @@ async function threeNodes() {
   const silent = new Set<string>();
   const called: string[] = [];
   const start = (id: string, skewMs = 0) => {
-    const view = new ClusterView();
-    view.identify(id);
-    view.setTopology(TOPOLOGY);
+    const view = viewIn(TOPOLOGY, id);
     const rpc = new AdminRpc<PeerMethods>({
       serve: (_, handler) => handlers.set(id, handler),
       request: (to, _topic, body, _timeoutMs, done) =>

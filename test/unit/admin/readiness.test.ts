@@ -11,7 +11,7 @@ import { COUNTER, DRAINING, SERVING, SharedState } from '../../../src/pipeline/s
 import { applyChange } from '../../../src/topology/change.js';
 import type { Strategy, Topology } from '../../../src/topology/topology.js';
 import { ClusterView } from '../../../src/topology/view.js';
-import { firstTopology, member } from '../cluster/support/clusters.js';
+import { firstTopology, member, viewIn } from '../cluster/support/clusters.js';
 
 function viewOf(strategy: Strategy, demoted = false): ClusterView {
   const view = new ClusterView();
@@ -119,9 +119,7 @@ test('a restarted node is not ready unless all nodes have restarted', () => {
 
 test('a new owner is not ready until its migration commits, and the others stay ready', () => {
   const reasonIn = (topology: Topology, self: string): string | undefined => {
-    const view = new ClusterView();
-    view.identify(self);
-    view.setTopology(topology);
+    const view = viewIn(topology, self);
     return recoveryReason(ReplicationProgress.create(1), view);
   };
   const two = firstTopology([member('a'), member('b'), member('standby', { weight: 0 })]);

@@ -3,8 +3,8 @@
  * The Orlop fake uses the `ws` package, which verifies the masking independently.
  */
 import { once } from 'node:events';
-import { type AddressInfo, createServer, type Server, type Socket } from 'node:net';
-import { afterEach, describe, expect, test } from 'vitest';
+import { type AddressInfo, createServer, type Socket } from 'node:net';
+import { describe, expect, onTestFinished, test } from 'vitest';
 import { WebSocketServer } from 'ws';
 import { Connection } from '../../../bench/lib/driver/connection.js';
 import { Engine } from '../../../bench/lib/driver/engine.js';
@@ -16,13 +16,9 @@ import { resp } from '../../../bench/lib/driver/resp.js';
 import { GET_BYTES, SET_BYTES } from '../../../bench/lib/orlopRequests.js';
 import { generateRequests, sequentialWrites } from '../../../bench/lib/requestSequence.js';
 import { keyText, VALUE_BYTES } from '../../../bench/lib/workload.js';
+import { listenInTest } from '../../support/listen.js';
 
 const KEYS = 500;
-const closers: (() => void)[] = [];
-
-afterEach(() => {
-  for (const close of closers.splice(0)) close();
-});
 
 const valueText = (key: string): string => key.repeat(7).slice(0, VALUE_BYTES);
 
@@ -31,13 +27,6 @@ function writeInPieces(socket: Socket, text: string, pieceBytes: number): void {
   for (let at = 0; at < text.length; at += pieceBytes) {
     socket.write(text.slice(at, at + pieceBytes), 'latin1');
   }
-}
-
-async function listen(server: Server): Promise<number> {
-  server.listen(0, '127.0.0.1');
-  await once(server, 'listening');
-  closers.push(() => server.close());
-  return (server.address() as AddressInfo).port;
 }
 
 /** A line-based server. `respond` maps the text of complete requests to their responses. */
@@ -52,7 +41,7 @@ function textServer(respond: (requests: string) => string, pieceBytes: number): 
       got = got.slice(end);
     });
   });
-  return listen(server);
+  return listenInTest(server);
 }
 
 const RESP_GET = /\*2\r\n\$3\r\nGET\r\n\$16\r\n(key:\d{12})\r\n/g;
@@ -70,7 +59,7 @@ const metaResponses = (requests: string): string =>
 
 async function engineOn(port: number, protocol: Protocol, connections = 3): Promise<Engine> {
   const engine = await Engine.open(protocol, port, process.pid, connections);
-  closers.push(() => engine.close());
+  onTestFinished(() => void engine.close());
   return engine;
 }
 
@@ -118,7 +107,9 @@ describe('failures', () => {
   });
 
   test('a closed connection fails the run', async () => {
-    const port = await listen(createServer((socket) => socket.once('data', () => socket.end())));
+    const port = await listenInTest(
+      createServer((socket) => socket.once('data', () => socket.end())),
+    );
     const engine = await engineOn(port, resp);
     await expect(engine.pass(gets(resp), 1)).rejects.toThrow('the server closed a connection');
   });
@@ -155,7 +146,7 @@ async function orlopServer(
   const frames: number[] = [];
   const server = new WebSocketServer({ host: '127.0.0.1', port: 0, path: '/v1' });
   await once(server, 'listening');
-  closers.push(() => server.close());
+  onTestFinished(() => void server.close());
   server.on('connection', (socket) => {
     socket.on('error', () => undefined);
     let waiting: Buffer[] = [];
@@ -238,7 +229,7 @@ describe('orlop', () => {
 
 test('connecting to a closed port fails', async () => {
   const server = createServer();
-  const port = await listen(server);
+  const port = await listenInTest(server);
   server.close();
   await once(server, 'close');
   await expect(Connection.open(port)).rejects.toThrow('ECONNREFUSED');

@@ -1,24 +1,19 @@
 /** Nodes that come back at a different address. */
 import { expect, test } from 'vitest';
-import type { Client } from '../../../src/client/client.js';
 import { applyChange } from '../../../src/topology/change.js';
 import type { Member } from '../../../src/topology/topology.js';
-import { FakeCluster, members, SEED } from './support/fakeCluster.js';
-import { FakeEnvironment, track } from './support/fakeEnvironment.js';
+import { connectToFirst, members, SEED } from './support/fakeCluster.js';
+import { track } from './support/fakeEnvironment.js';
 
 /** Two nodes, a client connected to both, and a key owned by the second. */
-async function setUp(): Promise<{
-  env: FakeEnvironment;
-  nodes: FakeCluster;
-  client: Client;
-  key: string;
-}> {
-  const env = new FakeEnvironment();
-  const nodes = new FakeCluster(env, ['a', 'b'], 1);
-  const client = await nodes.connect({ connectTimeoutMs: 500, backoffMaxMs: 100 });
-  const [key = ''] = nodes.keysOf('b', 1);
+async function setUp() {
+  const fixture = await connectToFirst(['a', 'b'], 1, 'b', {
+    connectTimeoutMs: 500,
+    backoffMaxMs: 100,
+  });
+  const { nodes, client, key } = fixture;
   expect(await nodes.connectAndRead(client, key, 'b')).toBe(key);
-  return { env, nodes, client, key };
+  return fixture;
 }
 
 test("the client uses a member's new address once the old connection is lost", async () => {

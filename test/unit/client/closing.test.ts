@@ -1,26 +1,12 @@
 /** Behaviour of a cluster client while `close` drains its calls. */
 import { expect, test } from 'vitest';
-import { type Client, createClient } from '../../../src/client/client.js';
+import { createClient } from '../../../src/client/client.js';
 import { STATUS } from '../../../src/protocol/status.js';
-import { FakeCluster, SEED } from './support/fakeCluster.js';
+import { connectToFirst, FakeCluster, SEED } from './support/fakeCluster.js';
 import { FakeEnvironment, track } from './support/fakeEnvironment.js';
 
-interface Fixture {
-  readonly env: FakeEnvironment;
-  readonly nodes: FakeCluster;
-  readonly client: Client;
-  /** A key whose first owner is node a. */
-  readonly key: string;
-}
-
-/** Three nodes, two owners per key, and a client connected to the first node. */
-async function setUp(): Promise<Fixture> {
-  const env = new FakeEnvironment();
-  const nodes = new FakeCluster(env, ['a', 'b', 'c'], 2);
-  const client = await nodes.connect();
-  const [key = ''] = nodes.keysOf('a', 1);
-  return { env, nodes, client, key };
-}
+/** Three nodes, two owners per key, a client connected to node a, and a key that a owns first. */
+const setUp = () => connectToFirst(['a', 'b', 'c'], 2, 'a');
 
 /** Advances time and asserts that no second connection was opened. */
 async function advanceWithoutConnecting(env: FakeEnvironment, spanMs: number): Promise<void> {

@@ -1,24 +1,13 @@
 /** Nodes that reject a client's handshake while other nodes may accept it. */
 import { expect, test } from 'vitest';
-import { type Client, createClient } from '../../../src/client/client.js';
+import { createClient } from '../../../src/client/client.js';
 import { STATUS } from '../../../src/protocol/status.js';
 import { OP_HELLO } from '../../../src/protocol/wire.js';
-import { FakeCluster } from './support/fakeCluster.js';
+import { connectToFirst } from './support/fakeCluster.js';
 import { FakeEnvironment, track } from './support/fakeEnvironment.js';
 
 /** Two nodes, a client connected to the first, and a key that only the second owns. */
-async function setUp(): Promise<{
-  env: FakeEnvironment;
-  nodes: FakeCluster;
-  client: Client;
-  key: string;
-}> {
-  const env = new FakeEnvironment();
-  const nodes = new FakeCluster(env, ['a', 'b'], 1);
-  const client = await nodes.connect();
-  const [key = ''] = nodes.keysOf('b', 1);
-  return { env, nodes, client, key };
-}
+const setUp = () => connectToFirst(['a', 'b'], 1, 'b');
 
 test.each([
   ['the token by status', STATUS.UNAUTHENTICATED, undefined],

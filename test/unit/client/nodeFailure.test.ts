@@ -3,28 +3,22 @@ import { expect, test } from 'vitest';
 import type { Client } from '../../../src/client/client.js';
 import { STATUS } from '../../../src/protocol/status.js';
 import { applyChange } from '../../../src/topology/change.js';
-import { FakeCluster } from './support/fakeCluster.js';
+import { connectToFirst, FakeCluster } from './support/fakeCluster.js';
 import { FakeEnvironment, type ReceivedRequest, track } from './support/fakeEnvironment.js';
 
-interface Fixture {
-  readonly env: FakeEnvironment;
-  readonly nodes: FakeCluster;
-  readonly client: Client;
-}
-
 /** Two nodes that own all keys, and a client connected to both. */
-async function setUp(): Promise<Fixture> {
-  const env = new FakeEnvironment();
-  const nodes = new FakeCluster(env, ['a', 'b'], 2);
-  const client = await nodes.connect({ timeoutMs: 2400 });
-  const [key = ''] = nodes.keysOf('b', 1);
+async function setUp() {
+  const { env, nodes, client, key } = await connectToFirst(['a', 'b'], 2, 'b', { timeoutMs: 2400 });
   expect(await nodes.connectAndRead(client, key, 'b')).toBe(key);
   for (const id of ['a', 'b']) nodes.socket(id).frames.length = 0;
   return { env, nodes, client };
 }
 
 /** Responds UNAVAILABLE to everything for `durationMs` and returns the requests received. */
-async function rejectAll({ env, nodes }: Fixture, durationMs: number): Promise<ReceivedRequest[]> {
+async function rejectAll(
+  { env, nodes }: Awaited<ReturnType<typeof setUp>>,
+  durationMs: number,
+): Promise<ReceivedRequest[]> {
   const received: ReceivedRequest[] = [];
   for (const endMs = env.nowMs + durationMs; env.nowMs < endMs; await env.advance(5)) {
     for (const id of ['a', 'b', 'a']) {

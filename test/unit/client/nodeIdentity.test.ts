@@ -5,7 +5,7 @@ import type { NodeIdentity } from '../../../src/protocol/hello.js';
 import { STATUS } from '../../../src/protocol/status.js';
 import { OP_HELLO, OP_IDENTIFY } from '../../../src/protocol/wire.js';
 import type { Topology } from '../../../src/topology/topology.js';
-import { FakeCluster, identityOf, SEED } from './support/fakeCluster.js';
+import { connectToFirst, FakeCluster, identityOf, SEED } from './support/fakeCluster.js';
 import { FakeEnvironment, type FakeSocket, requestsIn, track } from './support/fakeEnvironment.js';
 
 const withNewId = (topology: Topology): Topology => ({ ...topology, cluster: 'f'.repeat(16) });
@@ -15,13 +15,8 @@ const opcodesOf = ({ frames }: FakeSocket): number[] =>
 const lose = (socket: FakeSocket): void => socket.events.onClose(1006, '', undefined);
 
 /** A client that is connected to node a, and a key whose first owner is the last node. */
-async function setUp(ids = ['a', 'b'], token?: string) {
-  const env = new FakeEnvironment();
-  const nodes = new FakeCluster(env, ids, 2);
-  const client = await nodes.connect({ token });
-  const [key = ''] = nodes.keysOf(ids.at(-1) ?? '', 1);
-  return { env, nodes, client, key };
-}
+const setUp = (ids = ['a', 'b'], token?: string) =>
+  connectToFirst(ids, 2, ids.at(-1) ?? '', { token });
 
 const STRANGERS: [string, (topology: Topology) => NodeIdentity][] = [
   ['a cluster with another name', (topology) => identityOf('b', withNewName(topology))],

@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest';
 import { type Client, createClient } from '../../../src/client/client.js';
 import type { CallOptions, ClientOptions } from '../../../src/client/options.js';
 import { OP_GET, OP_SET } from '../../../src/protocol/wire.js';
-import { FakeCluster } from './support/fakeCluster.js';
+import { connectToFirst } from './support/fakeCluster.js';
 import { FakeEnvironment, track } from './support/fakeEnvironment.js';
 
 type Call = (client: Client, key: string, options?: CallOptions) => Promise<unknown>;
@@ -19,13 +19,8 @@ const WRITES: [string, Call][] = [
 const SHORT = { timeoutMs: 200 };
 
 /** A client that is connected to node a only, and a key whose first owner is node b. */
-async function setUp(options: ClientOptions = {}, replicas = 2) {
-  const env = new FakeEnvironment();
-  const nodes = new FakeCluster(env, ['a', 'b'], replicas);
-  const client = await nodes.connect(options);
-  const [key = ''] = nodes.keysOf('b', 1);
-  return { env, nodes, client, key };
-}
+const setUp = (options: ClientOptions = {}, replicas = 2) =>
+  connectToFirst(['a', 'b'], replicas, 'b', options);
 
 describe.each(READS)('%s', (_, read) => {
   test.each([1, 2])('waits for the owner until connecting is overdue (%d replicas)', async (n) => {

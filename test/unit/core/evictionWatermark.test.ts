@@ -7,18 +7,12 @@ import { expect, test } from 'vitest';
 import { NO_CLEARS } from '../../../src/base/databases.js';
 import { slotOf } from '../../../src/base/slot.js';
 import { BACKUP } from '../../../src/security/principal.js';
-import { describeStores, type Open } from '../../support/builds.js';
+import { describeStores, openReplicated } from '../../support/builds.js';
 import { CLIENT_PERMISSIONS, MIB, type Rig } from '../../support/rig.js';
 import { FLAG, OP, STATUS } from '../../support/wire.js';
 
 const PEEK = FLAG.PEEK | FLAG.WITH_META | FLAG.NO_VALUE;
 const slot = (key: string): number => slotOf(new TextEncoder().encode(key));
-
-function openReplicated(open: Open): Rig {
-  const rig = open({ feedBytes: 4 * MIB });
-  rig.store.publish(true, 'peers');
-  return rig;
-}
 
 function watermark(rig: Rig, key: string): bigint {
   return rig.call({ op: OP.GET, key, flags: PEEK }).cursor ?? 0n;

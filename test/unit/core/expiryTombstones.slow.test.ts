@@ -1,21 +1,13 @@
 /** With replication on, an expired item leaves a tombstone for as long as memory allows. */
 import { expect, test } from 'vitest';
 import { entriesOf } from '../../../src/pipeline/scan.js';
-import { describeBuilds, describeStores, type Open } from '../../support/builds.js';
+import { describeBuilds, describeStores, openReplicated } from '../../support/builds.js';
 import { MIB, type Rig } from '../../support/rig.js';
 import { FLAG, OP, STATUS } from '../../support/wire.js';
 
 const PEEK = FLAG.PEEK | FLAG.WITH_META | FLAG.NO_VALUE;
 const DAY_MS = 24 * 3_600_000;
 const POLICIES = ['fifo', 's3fifo', 'lru', 'lfu', 'tinylfu'] as const;
-
-type Settings = Parameters<Open>[0];
-
-function openReplicated(open: Open, settings: Settings = {}): Rig {
-  const rig = open({ feedBytes: 4 * MIB, ...settings });
-  rig.store.publish(true, 'peers');
-  return rig;
-}
 
 const peek = (rig: Rig, key: string) => {
   const { status, version, cursor } = rig.call({ op: OP.GET, key, flags: PEEK });

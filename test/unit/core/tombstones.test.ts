@@ -4,7 +4,7 @@
  */
 import { expect, test } from 'vitest';
 import { POLICIES } from '../../../src/config/config.js';
-import { describeBuilds, type Open } from '../../support/builds.js';
+import { describeBuilds, type Open, openReplicated } from '../../support/builds.js';
 import { MIB, type Rig } from '../../support/rig.js';
 import { byTier } from '../../support/tier.js';
 import { FLAG, OP, STATUS } from '../../support/wire.js';
@@ -15,10 +15,8 @@ const BATCH = 64;
 const SCATTERING: readonly string[] = ['lfu', 'tinylfu'];
 
 /** A small arena that publishes its writes to the replication feed. */
-function openReplicated(open: Open, policy: (typeof POLICIES)[number]): Rig {
-  const rig = open({ memoryBytes: 3 * MIB, segmentBytes: 8192, feedBytes: 4 * MIB, policy });
-  rig.store.publish(true, 'peers');
-  return rig;
+function openSmall(open: Open, policy: (typeof POLICIES)[number]): Rig {
+  return openReplicated(open, { memoryBytes: 3 * MIB, segmentBytes: 8192, policy });
 }
 
 function drain(rig: Rig): void {
@@ -49,7 +47,7 @@ const policies = byTier({ quick: POLICIES.slice(0, 1), nightly: [...POLICIES] })
 
 describeBuilds('delete tombstones', (open) => {
   test.each(policies)('are evicted when they are many (%s)', (policy) => {
-    const rig = openReplicated(open, policy);
+    const rig = openSmall(open, policy);
     const count = 40_000;
     const statuses = churn(rig, 'key', count, true);
     expect([...statuses].sort()).toEqual([STATUS.OK, STATUS.NOT_FOUND]);
@@ -59,7 +57,7 @@ describeBuilds('delete tombstones', (open) => {
   });
 
   test.each(policies)('are protected while they are few (%s)', (policy) => {
-    const rig = openReplicated(open, policy);
+    const rig = openSmall(open, policy);
     const deleted = Array.from({ length: 300 }, (_, n) => `gone ${n}`);
     for (const key of deleted) rig.set(key, 'v');
     for (const key of deleted) rig.delete(key);

@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { ALL_DATABASES, storedKey } from '../../../src/base/databases.js';
 import { firstVersionAt } from '../../../src/base/versionTime.js';
 import { REMOTE, STREAM } from '../../../src/security/principal.js';
-import { describeBuilds, type Open } from '../../support/builds.js';
+import { describeBuilds, type Open, openReplicated } from '../../support/builds.js';
 import { MIB, type Rig } from '../../support/rig.js';
 import { FLAG, OP, STATUS } from '../../support/wire.js';
 
@@ -11,15 +11,13 @@ const PEEK = FLAG.PEEK | FLAG.WITH_META | FLAG.NO_VALUE;
 const LAPSE_MS = 3000;
 const DURABLE_KEY = storedKey(1, Buffer.from('job'));
 
-function openReplicated(open: Open): Rig {
+function openWithQuota(open: Open): Rig {
   const quotas = [{ database: 1, bytes: MIB, mode: 'noeviction' as const }];
-  const rig = open({ feedBytes: 4 * MIB, quotas });
-  rig.store.publish(true, 'peers');
-  return rig;
+  return openReplicated(open, { quotas });
 }
 
 function openWithholding(open: Open): Rig {
-  const rig = openReplicated(open);
+  const rig = openWithQuota(open);
   for (const key of ['old', DURABLE_KEY]) rig.set(key, '7');
   rig.store.withhold(rig.nowMs, ALL_DATABASES, rig.nowMs + LAPSE_MS);
   rig.nowMs++;
@@ -57,7 +55,7 @@ describeBuilds('a withheld item', (open) => {
 
 describeBuilds('a late replicated write', (open) => {
   test('replaces an older value, but does not take the place of an evicted one', () => {
-    const rig = openReplicated(open);
+    const rig = openWithQuota(open);
     const keys = ['{s}kept', '{s}gone', storedKey(1, Buffer.from('{s}job'))];
     const version = firstVersionAt(rig.nowMs + 1);
     rig.set('{s}kept', 'old');
@@ -75,7 +73,7 @@ describeBuilds('a late replicated write', (open) => {
 
 describeBuilds('the copy of a remote cluster’s hot key', (open) => {
   test('passes the eviction watermark, unless this node has lately written', () => {
-    const rig = openReplicated(open);
+    const rig = openWithQuota(open);
     const version = firstVersionAt(rig.nowMs - 1);
     rig.delete('key');
     rig.nowMs += 25 * 3_600_000;

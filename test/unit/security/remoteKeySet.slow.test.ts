@@ -1,10 +1,9 @@
-import { once } from 'node:events';
 import { createServer, type OutgoingHttpHeaders } from 'node:http';
-import type { AddressInfo } from 'node:net';
 import * as jose from 'jose';
-import { expect, it, onTestFinished } from 'vitest';
+import { expect, it } from 'vitest';
 import { messageOf } from '../../../src/base/errors.js';
 import { remoteKeySet } from '../../../src/security/remoteKeySet.js';
+import { listenInTest } from '../../support/listen.js';
 
 const DATES = {
   date: 'Tue, 05 Jan 2027 10:00:00 GMT',
@@ -17,9 +16,7 @@ async function setUp(status: number, headers: OutgoingHttpHeaders) {
     state.fetches++;
     response.writeHead(status, headers).end('<html>');
   });
-  await once(provider.listen(0, '127.0.0.1'), 'listening');
-  onTestFinished(() => provider.close().closeAllConnections());
-  const url = `http://127.0.0.1:${(provider.address() as AddressInfo).port}/keys`;
+  const url = `http://127.0.0.1:${await listenInTest(provider)}/keys`;
   const getKey = remoteKeySet(jose, url, { nowMs: () => 0, monotonicMs: () => state.nowMs });
   const failureAt = async (nowMs: number) => {
     state.nowMs = nowMs;

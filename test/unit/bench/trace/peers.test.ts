@@ -1,6 +1,5 @@
-import { once } from 'node:events';
-import { type AddressInfo, createServer, type Server, type Socket } from 'node:net';
-import { afterEach, describe, expect, test } from 'vitest';
+import { createServer, type Server, type Socket } from 'node:net';
+import { describe, expect, onTestFinished, test } from 'vitest';
 import { Connection } from '../../../../bench/lib/driver/connection.js';
 import { oneCopy } from '../../../../bench/trace/copies.js';
 import { budgetFor } from '../../../../bench/trace/peers/budget.js';
@@ -20,6 +19,7 @@ import { Lru } from '../../../../bench/trace/reference/lru.js';
 import { countMisses } from '../../../../bench/trace/reference/simulation.js';
 import type { Stream } from '../../../../bench/trace/stream.js';
 import { seededRandom } from '../../../../src/base/random.js';
+import { listenInTest } from '../../../support/listen.js';
 
 const VALUE_BYTES = 32;
 const EQUAL_MEMORY = 'at equal memory:';
@@ -105,11 +105,6 @@ const serveMemcached: Serve = (text, peer) => {
   return { response: isStored ? 'STORED\r\n' : refusal, length };
 };
 
-const closers: (() => void)[] = [];
-afterEach(() => {
-  for (const close of closers.splice(0)) close();
-});
-
 /** Splits the write in two, so that the client has to handle partial responses. */
 function respondInPieces(socket: Socket, text: string): void {
   const middle = Math.floor(text.length / 2);
@@ -130,12 +125,9 @@ async function listen(peer: Peer, serve: Serve): Promise<number> {
       }
       if (responses !== '') respondInPieces(socket, responses);
     });
-    closers.push(() => socket.destroy());
+    onTestFinished(() => void socket.destroy());
   });
-  closers.push(() => server.close());
-  server.listen(0, '127.0.0.1');
-  await once(server, 'listening');
-  return (server.address() as AddressInfo).port;
+  return listenInTest(server);
 }
 
 function randomStream(seed: number, keyCount: number, requests: number): Stream {
@@ -155,7 +147,7 @@ async function replay(
 ) {
   const serve = protocol === redisProtocol ? serveRedis : serveMemcached;
   const connection = await Connection.open(await listen(peer, serve));
-  closers.push(() => connection.close());
+  onTestFinished(() => void connection.close());
   const { keys, keyCount } = stream;
   const requestsPerCopy = keys.length;
   const shard = { keys, keyCount, requestsPerCopy, firstCopy, copies };

@@ -13,7 +13,7 @@ import type { Member, Topology } from '../../../../src/topology/topology.js';
 import { encodeTopology } from '../../../../src/topology/topologyCodec.js';
 import { firstTopology, member } from '../../cluster/support/clusters.js';
 import {
-  type FakeEnvironment,
+  FakeEnvironment,
   type FakeSocket,
   type ReceivedRequest,
   track,
@@ -116,4 +116,18 @@ export class FakeCluster {
     }
     return keys;
   }
+}
+
+/** A client that is connected to the first node only, and a key whose first owner is `owner`. */
+export async function connectToFirst(
+  ids: readonly string[],
+  replicas: number,
+  owner: string,
+  options?: ClientOptions,
+) {
+  const env = new FakeEnvironment();
+  const nodes = new FakeCluster(env, ids, replicas);
+  const client = await nodes.connect(options);
+  const [key = ''] = nodes.keysOf(owner, 1);
+  return { env, nodes, client, key };
 }

@@ -4,8 +4,6 @@ import { systemClock } from '../../../../src/base/clock.js';
 import { slotOf } from '../../../../src/base/slot.js';
 import { systemTimers } from '../../../../src/base/timers.js';
 import { Cleanup } from '../../../../src/cluster/rebalance/cleanup.js';
-import type { SendRequest } from '../../../../src/pipeline/scan.js';
-import { ResponseReader } from '../../../../src/protocol/responseReader.js';
 import { REQUEST_OPCODE_AT } from '../../../../src/protocol/wire.js';
 import type { Topology } from '../../../../src/topology/topology.js';
 import { ClusterView } from '../../../../src/topology/view.js';
@@ -13,6 +11,7 @@ import { MIB, Rig } from '../../../support/rig.js';
 import { batchSenderFor } from '../../../support/testReplica.js';
 import { FLAG, OP } from '../../../support/wire.js';
 import { firstTopology, layout, member } from '../support/clusters.js';
+import { senderFor } from '../support/rigSender.js';
 
 const SILENT = { trace() {}, debug() {}, info() {}, warn() {}, error() {}, fatal() {} };
 
@@ -33,18 +32,6 @@ function topologyOf(version: number, ids: readonly string[], leaving?: string[])
   };
 }
 
-function requesterFor(rig: Rig): SendRequest {
-  return (request, callback) => {
-    systemTimers.soon(() => {
-      const [message] = rig.send(request);
-      const reader = new ResponseReader();
-      reader.reset(message?.bytes ?? new Uint8Array(0));
-      reader.next();
-      callback(reader);
-    });
-  };
-}
-
 /** Node `a`, which used to own every key, and node `b`, which now owns half. */
 class Pair {
   readonly a = this.#rig();
@@ -60,7 +47,7 @@ class Pair {
   constructor(delayMs = 20) {
     this.view.identify('a');
     this.view.setTopology(topologyOf(1, ['a']));
-    const requestOwner = requesterFor(this.b);
+    const requestOwner = senderFor(this.b);
     this.cleanup = new Cleanup({
       view: this.view,
       clock: systemClock,
@@ -68,7 +55,7 @@ class Pair {
       log: SILENT,
       delayMs,
       lane: this.a.lane,
-      sendLocal: requesterFor(this.a),
+      sendLocal: senderFor(this.a),
       sendLocalBatch: batchSenderFor(this.a),
       client: {
         storeOf: () => ({

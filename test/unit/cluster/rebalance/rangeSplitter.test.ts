@@ -8,9 +8,8 @@ import {
 import { applyChange, type Change } from '../../../../src/topology/change.js';
 import type { Strategy, Topology } from '../../../../src/topology/topology.js';
 import { encodeTopology } from '../../../../src/topology/topologyCodec.js';
-import { ClusterView } from '../../../../src/topology/view.js';
 import { ManualTimers } from '../../../support/manualTimers.js';
-import { firstTopology, member } from '../support/clusters.js';
+import { firstTopology, member, viewIn } from '../support/clusters.js';
 
 const key = (text: string): Uint8Array => new TextEncoder().encode(text);
 const nothing = (): void => {};
@@ -34,9 +33,7 @@ interface Case {
 
 /** The controller `a` and two peers, all reporting the given load for each range. */
 function rig({ bytes = 0, requests = 0, replicas = 1, strategy = 'multi-master' }: Case) {
-  const view = new ClusterView();
-  view.identify('a');
-  view.setTopology(clusterOf(replicas, strategy));
+  const view = viewIn(clusterOf(replicas, strategy), 'a');
   const timers = new ManualTimers();
   const proposed: Change[] = [];
   const state = { isController: true, polls: 0, agrees: true };

@@ -3,17 +3,14 @@ import { shareBefore } from '../../../../src/base/numericCursor.js';
 import { selectPartitions } from '../../../../src/cluster/repair/keySelection.js';
 import { TransferProgress } from '../../../../src/cluster/repair/transferProgress.js';
 import { ReplicationProgress } from '../../../../src/cluster/shared/replicationProgress.js';
-import { ClusterView } from '../../../../src/topology/view.js';
-import { firstTopology, layout, member } from '../support/clusters.js';
+import { firstTopology, layout, member, viewIn } from '../support/clusters.js';
 
 const topology = firstTopology([member('a'), member('b'), member('c')], 3);
 
 function setUp() {
   const time = { ms: 0 };
   const clock = { nowMs: () => time.ms, monotonicMs: () => time.ms };
-  const view = new ClusterView();
-  view.identify('a');
-  view.setTopology(topology);
+  const view = viewIn(topology, 'a');
   const progress = ReplicationProgress.create(1);
   const transfers = new TransferProgress({ clock, view, progress });
   return { time, view, transfers, state: progress.replicaState };

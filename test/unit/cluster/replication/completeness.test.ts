@@ -3,13 +3,10 @@ import { incompleteReason } from '../../../../src/cluster/replication/completene
 import { ReplicationProgress } from '../../../../src/cluster/shared/replicationProgress.js';
 import { applyChange } from '../../../../src/topology/change.js';
 import type { Topology } from '../../../../src/topology/topology.js';
-import { ClusterView } from '../../../../src/topology/view.js';
-import { firstTopology, member } from '../support/clusters.js';
+import { firstTopology, member, viewIn } from '../support/clusters.js';
 
 function reasonIn(topology: Topology, self: string): string | undefined {
-  const view = new ClusterView();
-  view.identify(self);
-  view.setTopology(topology);
+  const view = viewIn(topology, self);
   return incompleteReason(ReplicationProgress.create(1), view);
 }
 

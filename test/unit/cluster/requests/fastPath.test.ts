@@ -8,11 +8,10 @@ import { LocalClient } from '../../../../src/pipeline/sessions/localClient.js';
 import { FLAG_PEEK, fieldsIn } from '../../../../src/protocol/wire.js';
 import { CLIENT, PEER } from '../../../../src/security/principal.js';
 import type { Strategy, Topology } from '../../../../src/topology/topology.js';
-import { ClusterView } from '../../../../src/topology/view.js';
 import { ManualTimers } from '../../../support/manualTimers.js';
 import { replayLine, seed } from '../../../support/seed.js';
 import { concat, encodeRequest, OP, type Request } from '../../../support/wire.js';
-import { firstTopology, member } from '../support/clusters.js';
+import { firstTopology, member, viewIn } from '../support/clusters.js';
 
 const FILE = 'test/unit/cluster/requests/fastPath.test.ts';
 const KEYS = Array.from({ length: 40 }, (_, n) => `key ${n}`);
@@ -26,9 +25,7 @@ function clusterOf(strategy: Strategy, hasRanges: boolean): Topology {
 }
 
 function rig(strategy: Strategy, hasRanges: boolean) {
-  const view = new ClusterView();
-  view.identify('b');
-  view.setTopology(clusterOf(strategy, hasRanges));
+  const view = viewIn(clusterOf(strategy, hasRanges), 'b');
   const progress = ReplicationProgress.create(1);
   const session = new LocalClient(CLIENT);
   const deps = { view, progress, clock: new ManualTimers() };
@@ -124,9 +121,7 @@ test('writes leave the fast path as soon as the clock jumps ahead', () => {
 });
 
 test('with more nodes than replicas, the fast path needs all keys local', () => {
-  const view = new ClusterView();
-  view.identify('b');
-  view.setTopology(firstTopology([...'abcde'].map((id) => member(id))));
+  const view = viewIn(firstTopology([...'abcde'].map((id) => member(id))), 'b');
   const deps = { view, progress: ReplicationProgress.create(1), clock: new ManualTimers() };
   const routes = new RouteTable(deps);
   const isFast = (...requests: Request[]): boolean =>

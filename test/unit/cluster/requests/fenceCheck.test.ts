@@ -6,33 +6,15 @@ import { Session } from '../../../../src/pipeline/sessions/session.js';
 import { ResponseReader } from '../../../../src/protocol/responseReader.js';
 import { STATUS } from '../../../../src/protocol/status.js';
 import { PEER } from '../../../../src/security/principal.js';
-import { NO_DIGEST, type Strategy, type Topology } from '../../../../src/topology/topology.js';
+import type { Strategy, Topology } from '../../../../src/topology/topology.js';
 import { ClusterView } from '../../../../src/topology/view.js';
+import { firstTopology, member } from '../support/clusters.js';
 
 const ID = 7;
 const WRITES = Uint8Array.of(1, 2, 3);
 
 function topologyOf(strategy: Strategy): Topology {
-  const members = ['a', 'b'].map((id, n) => ({
-    id,
-    instanceId: '0'.repeat(16),
-    host: '127.0.0.1',
-    port: 7700 + n,
-    gossipPort: 7800 + n,
-    zone: '',
-    weight: 1,
-    demoted: false,
-  }));
-  return {
-    cluster: '1'.repeat(16),
-    name: 'test',
-    version: 5,
-    previousDigest: NO_DIGEST,
-    epoch: 3,
-    strategy,
-    partitioner: 'hash',
-    target: { members, replicas: 2, ranges: [] },
-  };
+  return { ...firstTopology([member('a'), member('b')], 2), version: 5, epoch: 3, strategy };
 }
 
 class Peer extends Session {

@@ -5,7 +5,7 @@ import { RequestReader } from '../../../../src/protocol/requestReader.js';
 import { LEVEL_ALL, LEVEL_ONE, LEVEL_QUORUM } from '../../../../src/protocol/wire.js';
 import { TIER } from '../../../../src/security/principal.js';
 import type { Topology } from '../../../../src/topology/topology.js';
-import { RecordingSession } from '../../../support/pipelineHarness.js';
+import { RecordingSession, takeResults } from '../../../support/pipelineHarness.js';
 import {
   concat,
   encodeRequest,
@@ -79,12 +79,6 @@ class Rig extends LinkedPipelines {
   stall(ids: string): void {
     for (const id of ids) this.node(id).stalled = [];
   }
-}
-
-/** The value or the status of each response so far, in the order of the request ids. */
-function takeResults({ responses }: RecordingSession): (string | number)[] {
-  const sorted = responses.splice(0).sort((a, b) => a.id - b.id);
-  return sorted.map(({ status, hasValue, body }) => (hasValue ? `${Buffer.from(body)}` : status));
 }
 
 describe('owners that agree', () => {

@@ -3,6 +3,7 @@ import fc from 'fast-check';
 import { expect, test, vi } from 'vitest';
 import { RequestReader } from '../../../../src/protocol/requestReader.js';
 import { LEVEL_ALL, LEVEL_ONE, LEVEL_QUORUM } from '../../../../src/protocol/wire.js';
+import { takeResults } from '../../../support/pipelineHarness.js';
 import { encodeFrame, FLAG, OP, type Request, STATUS } from '../../../support/wire.js';
 import { firstTopology, member } from '../support/clusters.js';
 import { LinkedPipelines } from '../support/linkedPipelines.js';
@@ -43,12 +44,6 @@ class Rig extends LinkedPipelines {
     for (const id of ids) progress.peers.advance(progress.peers.rowOf(id) ?? -1, 0, FEED_BYTES);
     this.run(50);
   }
-
-  /** The value or the status of each response so far, in the order of the request ids. */
-  takeResults(): (string | number)[] {
-    const sorted = this.client.responses.splice(0).sort((a, b) => a.id - b.id);
-    return sorted.map(({ status, hasValue, body }) => (hasValue ? `${Buffer.from(body)}` : status));
-  }
 }
 
 const set = (key: string, level = LEVEL_QUORUM) => ({ op: OP.SET, key, value: 'v', level });
@@ -59,9 +54,9 @@ test('the writes of a batch are executed as one frame, and wait for their acknow
   rig.send([set('k0'), set('k1'), set('k2'), set('k3', LEVEL_ALL), set('k4'), set('k5')]);
   rig.run(50);
   expect(rig.submitted.sort()).toEqual([[0, 1, 2, 4, 5], [3]]);
-  expect(rig.takeResults()).toEqual([]);
+  expect(takeResults(rig.client)).toEqual([]);
   rig.acknowledge('bc');
-  expect(rig.takeResults()).toEqual([OK, OK, OK, OK, OK, OK]);
+  expect(takeResults(rig.client)).toEqual([OK, OK, OK, OK, OK, OK]);
   expect([rig.client.forwardedBytes, rig.node('a').pipeline.done]).toEqual([0, true]);
 });
 
@@ -77,7 +72,7 @@ test('a write at level all does not share the condition of one at quorum', () =>
   rig.send([set('k0'), set('k1', LEVEL_ALL)].map((write) => ({ ...write, deadlineMs: 200 })));
   rig.acknowledge('b');
   rig.run(250);
-  expect(rig.takeResults()).toEqual([OK, STATUS.OUTCOME_UNKNOWN]);
+  expect(takeResults(rig.client)).toEqual([OK, STATUS.OUTCOME_UNKNOWN]);
 });
 
 test('a write that has timed out is not executed with its neighbors', () => {
@@ -88,10 +83,10 @@ test('a write that has timed out is not executed with its neighbors', () => {
   const monotonicMs = rig.timers.monotonicMs.bind(rig.timers);
   vi.spyOn(rig.timers, 'monotonicMs').mockImplementation(() => monotonicMs() + 4000);
   rig.acknowledge('b');
-  expect([rig.submitted, rig.takeResults()]).toEqual([[[0, 2]], [OK, TIMEOUT, OK]]);
+  expect([rig.submitted, takeResults(rig.client)]).toEqual([[[0, 2]], [OK, TIMEOUT, OK]]);
   rig.send([{ op: OP.GET, key: 'k1' }]);
   rig.run();
-  expect(rig.takeResults()).toEqual([NOT_FOUND]);
+  expect(takeResults(rig.client)).toEqual([NOT_FOUND]);
 });
 
 test.each([
@@ -119,7 +114,7 @@ test.each([
   });
   rig.send([{ op: OP.INCR }, write].map((it) => ({ ...it, key: `${key}`, level: LEVEL_QUORUM })));
   rig.run(4000);
-  expect(rig.takeResults().at(1)).toBe(result);
+  expect(takeResults(rig.client).at(1)).toBe(result);
 });
 
 test('a frame with repeated keys gives the results of level one', () => {
@@ -139,7 +134,7 @@ test('a frame with repeated keys gives the results of level one', () => {
       batched.send([...requests, ...reads]);
       plain.send([...requests, ...reads].map((request) => ({ ...request, level: LEVEL_ONE })));
       for (const rig of [batched, plain]) rig.run(50);
-      expect(batched.takeResults()).toEqual(plain.takeResults());
+      expect(takeResults(batched.client)).toEqual(takeResults(plain.client));
       expect(batched.client.forwardedBytes).toBe(0);
     }),
     { numRuns: 50 },

@@ -2,6 +2,7 @@
 import type { Random } from '../../../../src/base/random.js';
 import type { Layout, Member, Topology } from '../../../../src/topology/topology.js';
 import { NO_DIGEST } from '../../../../src/topology/topology.js';
+import { ClusterView } from '../../../../src/topology/view.js';
 
 /** A member with default attributes. */
 export function member(id: string, changes: Partial<Member> = {}): Member {
@@ -39,6 +40,14 @@ export function firstTopology(members: readonly Member[], replicas = 3): Topolog
     partitioner: 'hash',
     target: layout(members, replicas),
   };
+}
+
+/** The view that the member `self` has of a topology. */
+export function viewIn(topology: Topology, self: string): ClusterView {
+  const view = new ClusterView();
+  view.identify(self);
+  view.setTopology(topology);
+  return view;
 }
 
 /** Nodes of equal weight with random names. */

@@ -1,7 +1,7 @@
 /** Both sides of a link with cluster keys, over real sockets. */
 import { once } from 'node:events';
 import { createServer as createHttpServer } from 'node:http';
-import { type AddressInfo, connect, createServer, type Server, type Socket } from 'node:net';
+import { connect, createServer, type Socket } from 'node:net';
 import { text } from 'node:stream/consumers';
 import {
   type ConnectionOptions,
@@ -24,6 +24,7 @@ import { openLoadingServer } from '../../../../src/server/listeners/loadingServe
 import { PeerAcceptor } from '../../../../src/server/listeners/peerAcceptor.js';
 import { makeCertificate } from '../../../e2e/support/certificates.js';
 import { openLink, tryLink } from '../../../e2e/support/keyedLink.js';
+import { listenInTest } from '../../../support/listen.js';
 import { ManualTimers } from '../../../support/manualTimers.js';
 
 const HOST = '127.0.0.1';
@@ -39,12 +40,6 @@ const HELLO_RESPONSE = responseMessage({
   encoding: ENCODING_UTF8,
   body: '{}',
 });
-
-async function listen(server: Server): Promise<number> {
-  await once(server.listen(0, HOST), 'listening');
-  onTestFinished(() => void server.close());
-  return (server.address() as AddressInfo).port;
-}
 
 function open(port: number): Socket {
   const socket = connect({ port, host: HOST, noDelay: true }).on('error', ignore);
@@ -85,7 +80,7 @@ async function startResponder(keys: LinkKeyring, provesKeys = true) {
     accepted.push(socket);
     acceptor.accept(socket);
   });
-  return { port: await listen(server), links, refused, accepted, timers };
+  return { port: await listenInTest(server), links, refused, accepted, timers };
 }
 
 function handshake(port: number, options: ConnectionOptions): Promise<TLSSocket | undefined> {
@@ -153,7 +148,7 @@ describe('the responder', () => {
       upstream.write(hello.subarray(40));
       socket.on('error', ignore).pipe(upstream).pipe(socket);
     });
-    expect(await tryLink(await listen(proxy), OLD)).toBe('up');
+    expect(await tryLink(await listenInTest(proxy), OLD)).toBe('up');
   });
 
   it.each([
@@ -185,7 +180,7 @@ describe('the initiator', () => {
     const http = createWebSocketServer();
     const secure = createTlsServer(certificate, (socket) => http.emit('connection', socket));
     for (const server of [http, secure])
-      expect(await tryLink(await listen(server), OLD, { once: true })).toBe('down');
+      expect(await tryLink(await listenInTest(server), OLD, { once: true })).toBe('down');
   });
 
   it.each([[undefined], [certificate]])(

@@ -5,16 +5,13 @@ import {
   type QueuedCommand,
   Transaction,
 } from '../../../../src/redis/port/connectionState.js';
-import { ClusterView } from '../../../../src/topology/view.js';
 import { ManualTimers } from '../../../support/manualTimers.js';
-import { firstTopology, member } from '../../cluster/support/clusters.js';
+import { firstTopology, member, viewIn } from '../../cluster/support/clusters.js';
 
 /** Node `a` of three, with a key that it leads. */
 function start() {
   const timers = new ManualTimers();
-  const view = new ClusterView();
-  view.identify('a');
-  view.setTopology(firstTopology(['a', 'b', 'c'].map((id) => member(id))));
+  const view = viewIn(firstTopology(['a', 'b', 'c'].map((id) => member(id))), 'a');
   view.setRespPorts(new Map(['a', 'b', 'c'].map((id, n) => [id, { cluster: n + 1 }])));
   const progress = { replicaState: { mayBeStale: false }, isPeerCatchingUp: () => false };
   const thread = { view, timers, progress, guard: (task: () => void) => task() };

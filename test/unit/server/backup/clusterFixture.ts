@@ -9,9 +9,8 @@ import { RequestReader } from '../../../../src/protocol/requestReader.js';
 import { FLAG_VERSION, OP_MERGE } from '../../../../src/protocol/wire.js';
 import type { SourceDeps } from '../../../../src/server/backup/sourceNodes.js';
 import type { Topology } from '../../../../src/topology/topology.js';
-import { ClusterView } from '../../../../src/topology/view.js';
 import { PipelineHarness } from '../../../support/pipelineHarness.js';
-import { firstTopology, member } from '../../cluster/support/clusters.js';
+import { firstTopology, member, viewIn } from '../../cluster/support/clusters.js';
 
 export interface FixtureNode {
   readonly harness: PipelineHarness;
@@ -41,9 +40,7 @@ export class ClusterFixture {
   #create(self: string): FixtureNode {
     const harness = new PipelineHarness();
     const { timers, pipeline } = harness;
-    const view = new ClusterView();
-    view.identify(self);
-    view.setTopology(this.topology);
+    const view = viewIn(this.topology, self);
     const forwarder: SourceDeps['forwarder'] = {
       canReach: (it) => !this.silent.has(it.id),
       runOf: (id) => this.runs.get(id) ?? 'first',

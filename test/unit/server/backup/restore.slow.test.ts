@@ -16,9 +16,8 @@ import {
   type RestoreSummary,
 } from '../../../../src/server/backup/restore.js';
 import { RestoreBuffers } from '../../../../src/server/backup/restoreBuffers.js';
-import { ClusterView } from '../../../../src/topology/view.js';
 import { PipelineHarness } from '../../../support/pipelineHarness.js';
-import { firstTopology, member } from '../../cluster/support/clusters.js';
+import { firstTopology, member, viewIn } from '../../cluster/support/clusters.js';
 
 const MAX_SKEW_MS = 500;
 
@@ -95,9 +94,10 @@ describe('a merge into a standby, which owns no key,', () => {
   function mergeWith(statuses: Record<string, (number | undefined)[]>) {
     const loop = new PipelineHarness();
     const { timers } = loop;
-    const view = new ClusterView();
-    view.identify('a');
-    view.setTopology(firstTopology([member('a', { weight: 0 }), member('b'), member('c')], 2));
+    const view = viewIn(
+      firstTopology([member('a', { weight: 0 }), member('b'), member('c')], 2),
+      'a',
+    );
     const sent: string[] = [];
     const forwarder: MergeForwardingDeps['forwarder'] = {
       canReach: ({ id }) => statuses[id]?.length !== 0,

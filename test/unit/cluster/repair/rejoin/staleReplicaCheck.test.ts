@@ -12,53 +12,20 @@ import {
 } from '../../../../../src/cluster/repair/rejoin/staleReplicaCheck.js';
 import { ReplicationProgress } from '../../../../../src/cluster/shared/replicationProgress.js';
 import { systemDevice } from '../../../../../src/persistence/disk/device.js';
-import type { SendRequest } from '../../../../../src/pipeline/scan.js';
-import { ResponseReader } from '../../../../../src/protocol/responseReader.js';
-import { NO_DIGEST, type Topology } from '../../../../../src/topology/topology.js';
 import { ClusterView } from '../../../../../src/topology/view.js';
 import { MIB, Rig, START_MS } from '../../../../support/rig.js';
 import { tempDir } from '../../../../support/tempDir.js';
 import { batchSenderFor } from '../../../../support/testReplica.js';
 import { FLAG, OP, STATUS } from '../../../../support/wire.js';
+import { firstTopology, member } from '../../support/clusters.js';
+import { senderFor } from '../../support/rigSender.js';
 
 const HOUR_MS = 3_600_000;
 const IDS = ['a', 'b', 'c'] as const;
 
-const configuration: Topology = {
-  cluster: '1'.repeat(16),
-  name: 'test',
-  version: 1,
-  previousDigest: NO_DIGEST,
-  epoch: 1,
-  strategy: 'multi-master',
-  partitioner: 'hash',
-  target: {
-    members: IDS.map((id, n) => ({
-      id,
-      instanceId: '0'.repeat(16),
-      host: '127.0.0.1',
-      port: 7700 + n,
-      gossipPort: 7800 + n,
-      zone: '',
-      weight: 1,
-      demoted: false,
-    })),
-    replicas: 3,
-    ranges: [],
-  },
-};
-
-function senderFor(rig: Rig): SendRequest {
-  return (request, callback) => {
-    systemTimers.soon(() => {
-      const [message] = rig.send(request);
-      const reader = new ResponseReader();
-      reader.reset(message?.bytes ?? new Uint8Array(0));
-      reader.next();
-      callback(reader);
-    });
-  };
-}
+const configuration = firstTopology(
+  IDS.map((id, n) => member(id, { port: 7700 + n, gossipPort: 7800 + n })),
+);
 
 /** Node `a`, its peers' stores, and their deletion horizons. */
 class Fixture {
