@@ -27,6 +27,7 @@ import type { Store } from '../../store/store.js';
 import { mayTakeOver, type ReplicaSet, replicaSetsOf } from '../../topology/replicaSets.js';
 import { membersOf, type Topology } from '../../topology/topology.js';
 import { topologyDigest } from '../../topology/topologyCodec.js';
+import { versionsOf } from '../../topology/versions.js';
 import type { ClusterClear } from '../repair/clusterClear.js';
 import { PHASE, SERVES } from '../shared/durableState.js';
 import { Forwarder, type ForwarderDeps } from '../transport/forwarder.js';
@@ -102,6 +103,8 @@ const STALLED_MS = 2_000;
 /** How long a call of `hurry` has an effect. */
 const URGENT_MS = 100;
 const RPC_TIMEOUT_MS = 500;
+/** Every release that supports this cluster version lists its durable databases in the topology. */
+const LISTS_DURABLE_SINCE = 3;
 
 /**
  * Identifies how keys are divided into partitions. Two terms with the same scheme put each key into
@@ -120,6 +123,7 @@ export class DurableReplication {
   readonly #checkedPeers = new Map<string, boolean>();
   readonly #feeds: readonly FeedReader[];
   readonly #stepSoon: () => void;
+  readonly #firstTopology: Topology;
   #term: Term;
   /** The latest term that has settled. `#reader` divides the records by this term's scheme. */
   #settled: Term | undefined;
@@ -170,6 +174,7 @@ export class DurableReplication {
     this.#master = new Master(this.#context, () => this.#reviewSoon());
     this.#feeds = deps.store.openAllFeeds('peers');
     this.#term = this.#createTerm();
+    this.#firstTopology = this.#term.topology;
     const { earlierTopology } = deps;
     if (earlierTopology !== undefined) this.#noteOrigins(earlierTopology, new Map());
     else if (this.#mayHaveForgotten()) this.#doubtfulVersion = this.#term.topology.version;
@@ -343,13 +348,18 @@ export class DurableReplication {
    * durable write to them has been acknowledged, so the copy of a member that holds one counts as
    * complete. Its term is that of `before`, which ranks it above any position that is left from an
    * earlier time when the partition was durable.
+   *
+   * The exception is a topology from an early release, which had durable databases without listing
+   * them. Any one copy may then be alone with a write, so the takeover must hear from all owners.
    */
   #noteOrigins(before: Topology, durable: ReadonlyMap<number, ReplicaSet>): void {
     const { self, instanceId } = this.#deps.view;
     const { topology, sets } = this.#term;
-    const wasMember = membersOf(before).some((it) => it.instanceId === instanceId);
-    const isKnown = wasMember && before.cluster === topology.cluster;
-    const origin = { ...UNKNOWN, term: firstTermOf(before), condition: CONDITION.complete };
+    const member = membersOf(before).find((it) => it.instanceId === instanceId);
+    const isKnown = member !== undefined && before.cluster === topology.cluster;
+    const isEarly = isKnown && versionsOf(member).highest < LISTS_DURABLE_SINCE;
+    const condition = isEarly ? CONDITION.truncated : CONDITION.complete;
+    const origin = { ...UNKNOWN, term: firstTermOf(before), condition };
     for (const [partition, { holders }] of sets) {
       if (durable.has(partition)) continue;
       this.#origins.set(partition, isKnown && holders.owners.includes(self) ? origin : UNKNOWN);
@@ -506,6 +516,7 @@ export class DurableReplication {
       sets,
       followerOf: master.followerOf,
       digest: term.digest,
+      firstTopology: this.#firstTopology,
       stamps: this.#stamps,
       shouldContinue: () => this.#term === term && !this.#isStopped,
       onTakenOver: (takenOver) => master.add(takenOver),

@@ -38,7 +38,7 @@ import {
   mayTakeOver,
   type ReplicaSet,
 } from '../../topology/replicaSets.js';
-import type { Topology } from '../../topology/topology.js';
+import { memberOf, type Topology } from '../../topology/topology.js';
 import {
   decodeReplicaResponse,
   mergeRequest,
@@ -71,6 +71,8 @@ import type { StampExchange } from './stampExchange.js';
 export interface TakeoverOptions {
   readonly topology: Topology;
   readonly digest: string;
+  /** The first topology with a durable database that this run of the node has had. */
+  readonly firstTopology: Pick<Topology, 'version'>;
   readonly sets: ReadonlyMap<number, ReplicaSet>;
   readonly followerOf: (id: string) => Follower;
   readonly stamps: Pick<StampExchange, 'exchange'>;
@@ -100,7 +102,8 @@ const LOST_QUORUM_MESSAGE =
 const MERGED_MESSAGE =
   'merged the copies of durable partitions whose latest copy is damaged; transactions may be torn';
 
-export const firstTermOf = ({ version }: Topology): number => version * TERMS_PER_VERSION;
+export const firstTermOf = ({ version }: Pick<Topology, 'version'>): number =>
+  version * TERMS_PER_VERSION;
 
 /** The holder with the latest history. Any whole copy is preferred to those that are not. */
 function latestOf(answers: Answers): [id: string, position: Position] {
@@ -164,7 +167,7 @@ export class Takeover {
       ([id, { condition }]) =>
         condition !== CONDITION.complete && holders.quorum.voters.includes(id),
     );
-    return lost.length >= holders.quorum.size && answers.some(([, { term }]) => term > 0);
+    return lost.length >= holders.quorum.size && answers.some(([, it]) => it.databases !== 0);
   }
 
   #addAnswer(partition: number, id: string, position: Position): void {
@@ -255,13 +258,19 @@ export class Takeover {
     return positions;
   }
 
-  /** Whether a holder's copy belongs in a merge of copies without history. */
+  /**
+   * Whether a holder's copy belongs in a merge of copies without history. No write has run since
+   * the partition became durable, which their terms tell, or else since this node's start. So a
+   * later demotion does not outdate a copy.
+   */
   #isLatestInSync(partition: number, id: string): boolean {
-    const { topology, sets } = this.#options;
+    const { topology, sets, firstTopology } = this.#options;
     const { holders } = sets.get(partition) as ReplicaSet;
-    return (
-      this.#answers.get(partition)?.has(id) === true && isAmongLastInSync(topology, holders, id)
-    );
+    const answers = this.#answers.get(partition) as Answers;
+    const origin = Math.max(...[...answers.values()].map(({ term }) => term));
+    const version = memberOf(topology.previous ?? topology.target, id)?.demotedAt ?? 0;
+    const wasInSync = firstTermOf({ version }) > (origin || firstTermOf(firstTopology));
+    return answers.has(id) && (wasInSync || isAmongLastInSync(topology, holders, id));
   }
 
   /**

@@ -87,7 +87,9 @@ describe.each(STORED_RELEASES)('the release %s', (release) => {
     const flags = (name: string) => [...flagsOf(folder, name, expected.hasQuotas), ...key];
     const cluster = await TestCluster.prepare(flags);
     const startAndRead = async (n: number): Promise<void> => {
-      await cluster.launchAll();
+      // Only b has the last writes, and the others are a majority without it.
+      await Promise.all([cluster.launch(0), cluster.launch(2)]);
+      await cluster.launch(1);
       await cluster.waitUntilStable();
       await cluster.waitUntilReady();
       await cluster.waitUntilRecovered();
