@@ -1,8 +1,8 @@
 /** The summary of itself that a node gives to its peers. */
 import { z } from 'zod';
 import type { RemoteReport } from '../cluster/remote/remoteCluster.js';
-import type { ShardStatus } from '../cluster/strong/raftGroups.js';
 import type { DocumentOf } from '../protocol/http/responseSchemas.js';
+import type { ShardStatus } from '../strong/raftGroups.js';
 import { isRemoteReport } from './remoteStatus.js';
 
 const count = z.number().min(0);

@@ -46,7 +46,6 @@ import { StoreJoinCheck } from './repair/storeJoinCheck.js';
 import type { OutboxLimits } from './replication/outbox.js';
 import { sharedOutboxLimits } from './replication/peerState.js';
 import type { SharedClusterState } from './sharedClusterState.js';
-import type { RaftGroups } from './strong/raftGroups.js';
 import { AdminRpc } from './transport/adminRpc.js';
 import type { ChannelStats } from './transport/channel.js';
 import type { Forwarder } from './transport/forwarder.js';
@@ -86,6 +85,13 @@ export interface ClusterNode {
   close(): Promise<void>;
 }
 
+/** The facts about the strong keyspace (`strong/raftGroups.ts`) that membership depends on. */
+interface StrongState {
+  readonly isVoter: boolean;
+  readonly holdsKeys: boolean;
+  readonly savedShards: number | undefined;
+}
+
 export interface ClusterOptions
   extends ReplicationFiles,
     Pick<ControllerSetupDeps, 'config' | 'runtime' | 'log' | 'view' | 'hardStateStore'>,
@@ -100,7 +106,7 @@ export interface ClusterOptions
   };
   readonly clusterState: SharedClusterState;
   /** Absent in simulations without the strong keyspace. */
-  readonly strong?: Pick<RaftGroups, 'isVoter' | 'holdsKeys' | 'savedShards'> | undefined;
+  readonly strong?: StrongState | undefined;
   /** Simulations replace the shares of the process budget with these. */
   readonly limits?: OutboxLimits | undefined;
   readonly hintMemoryBytes?: number | undefined;

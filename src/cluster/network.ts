@@ -27,6 +27,7 @@ import { ResolvingChannel } from './discovery/resolvingChannel.js';
 import { Gossip } from './membership/gossip.js';
 import { endpointOfMember, type MemberState } from './membership/member.js';
 import { peekNodeName, savedNodeName } from './metadata/controllerSetup.js';
+import { watchForOlderPeers } from './olderPeers.js';
 import type { SharedClusterState } from './sharedClusterState.js';
 import type { Channel, ChannelStats } from './transport/channel.js';
 import { EncryptedChannel } from './transport/encryptedChannel.js';
@@ -35,7 +36,6 @@ import { watchKeys } from './transport/keyWatch.js';
 import { PlainChannel } from './transport/plainChannel.js';
 import { throttledErrorLogger } from './transport/throttledLogger.js';
 import { openUdp, type UdpSocket } from './transport/udp.js';
-import { watchForOlderPeers } from './upgrade/olderPeers.js';
 
 export interface NetworkOptions {
   readonly config: Config;

@@ -5,7 +5,6 @@ import type { ConsistencyLevel } from '../base/consistencyLevel.js';
 import { sumOf } from '../base/sum.js';
 import type { ClusterNode } from '../cluster/clusterNode.js';
 import type { ReplicationProgress } from '../cluster/shared/replicationProgress.js';
-import type { RaftGroups } from '../cluster/strong/raftGroups.js';
 import type { LogDiskSpace } from '../persistence/dataLog.js';
 import { WAL_COUNTERS, type WalCounter, type WalState } from '../persistence/wal/walState.js';
 import { readRequests, withMonotonicHits } from '../pipeline/requestStats/requestStats.js';
@@ -20,6 +19,7 @@ import type { TlsReloader } from '../security/tlsReloader.js';
 import type { HitRatioEstimator } from '../store/curve/estimator.js';
 import { sumStats } from '../store/stats.js';
 import type { Store } from '../store/store.js';
+import type { RaftGroups } from '../strong/raftGroups.js';
 import { keyspaceShareOf } from '../topology/placement.js';
 
 /** Properties that are constant while a node runs. */

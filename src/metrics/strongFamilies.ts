@@ -1,5 +1,5 @@
 /** Metrics for the shards of the strong keyspace. */
-import type { ShardStatus } from '../cluster/strong/raftGroups.js';
+import type { ShardStatus } from '../strong/raftGroups.js';
 import { type Family, perItem, prefixed, scalar } from './family.js';
 
 export const STRONG_PREFIX = 'orlop_strong_';

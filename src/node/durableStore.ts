@@ -6,8 +6,6 @@
 import { ignore } from '../base/ignore.js';
 import type { Logger } from '../base/logger.js';
 import { systemRuntime } from '../base/runtime.js';
-import { openRaftStorage } from '../cluster/strong/openRaftStorage.js';
-import type { FileStorage } from '../cluster/strong/storage.js';
 import { bindHost } from '../config/bindAddress.js';
 import type { Config } from '../config/config.js';
 import { detectMachine, readBootId } from '../config/machine.js';
@@ -19,6 +17,8 @@ import { laneCount, storeOptions } from '../persistence/storeOptions.js';
 import type { TlsCredentials } from '../security/tlsFiles.js';
 import { type LoadingServer, openLoadingServer } from '../server/listeners/loadingServer.js';
 import { Store } from '../store/store.js';
+import { openRaftStorage } from '../strong/openRaftStorage.js';
+import type { FileStorage } from '../strong/storage.js';
 import { prepareUpgrade } from './versionChecks.js';
 
 export interface DurableStore {

@@ -6,15 +6,15 @@ import type { Logger } from '../base/logger.js';
 import { systemRuntime } from '../base/runtime.js';
 import { withStateErrors } from '../cluster/metadata/controllerSetup.js';
 import { startingVersion } from '../cluster/metadata/startingVersion.js';
-import { checkFormats } from '../cluster/upgrade/directoryCheck.js';
-import { convertFirstRelease } from '../cluster/upgrade/firstRelease.js';
-import { checkSavedPeers } from '../cluster/upgrade/olderPeers.js';
+import { checkSavedPeers } from '../cluster/olderPeers.js';
 import type { Config } from '../config/config.js';
 import { type Device, encryptedDevice, systemDevice } from '../persistence/disk/device.js';
 import { DataKeys } from '../persistence/disk/encryption.js';
 import { recordVersion } from '../persistence/disk/versionFile.js';
 import { failFastDevice } from '../persistence/disk/writeBehind.js';
 import { toFolderError } from '../persistence/recovery/open.js';
+import { checkFormats } from '../upgrade/directoryCheck.js';
+import { convertFirstRelease } from '../upgrade/firstRelease.js';
 
 const deviceOf = ({ dataKeys = [] }: Config): Device => encryptedDevice(new DataKeys(dataKeys));
 

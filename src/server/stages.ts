@@ -12,8 +12,6 @@ import { rejectIncompleteScans } from '../cluster/requests/scanCheck.js';
 import { tokenService } from '../cluster/requests/tokenService.js';
 import { TopologyService } from '../cluster/requests/topologyService.js';
 import type { ReplicationProgress } from '../cluster/shared/replicationProgress.js';
-import type { ConnectStrong } from '../cluster/strong/keyspace.js';
-import { StrongStage, type StrongStageDeps } from '../cluster/strong/stage.js';
 import type { Appender } from '../persistence/wal/appender.js';
 import { Pipeline, type PipelineDeps } from '../pipeline/pipeline.js';
 import { Durability, type DurabilityDeps } from '../pipeline/stages/durability.js';
@@ -28,6 +26,8 @@ import { ChangeRing } from '../services/watch/changeRing.js';
 import { WatchService } from '../services/watch/watchService.js';
 import type { FeedReader } from '../store/feedReader.js';
 import type { Store } from '../store/store.js';
+import type { ConnectStrong } from '../strong/keyspace.js';
+import { StrongStage, type StrongStageDeps } from '../strong/stage.js';
 import type { ClusterView } from '../topology/view.js';
 
 export interface StagesDeps extends PipelineDeps {

@@ -6,7 +6,7 @@
 
 import { describe, expect, test } from 'vitest';
 import { type Random, seededRandom } from '../../src/base/random.js';
-import type { Ballot } from '../../src/cluster/consensus/paxos/ballot.js';
+import type { Ballot } from '../../src/cluster/paxos/ballot.js';
 import {
   type Accepted,
   type Acceptor,
@@ -17,7 +17,7 @@ import {
   type Response,
   type Round,
   startRound,
-} from '../../src/cluster/consensus/paxos/paxos.js';
+} from '../../src/cluster/paxos/paxos.js';
 import { seed as SEED } from '../support/seed.js';
 
 const ACCEPTORS = ['x', 'y', 'z'];

@@ -27,9 +27,6 @@ import {
   createClusterState,
   type SharedClusterState,
 } from '../../src/cluster/sharedClusterState.js';
-import { StrongKeyspace } from '../../src/cluster/strong/keyspace.js';
-import type { RaftGroups } from '../../src/cluster/strong/raftGroups.js';
-import { volatileStorage } from '../../src/cluster/strong/storage.js';
 import type { LinkDatagram } from '../../src/cluster/transport/controlLink.js';
 import type { Config } from '../../src/config/config.js';
 import { drainNode } from '../../src/node/drain.js';
@@ -53,6 +50,9 @@ import { CLIENT, type Principal, principalOfPeer } from '../../src/security/prin
 import { ServerThread } from '../../src/server/serverThread.js';
 import type { StoreLane } from '../../src/store/lane.js';
 import type { Store } from '../../src/store/store.js';
+import { StrongKeyspace } from '../../src/strong/keyspace.js';
+import type { RaftGroups } from '../../src/strong/raftGroups.js';
+import { volatileStorage } from '../../src/strong/storage.js';
 import { ClusterView } from '../../src/topology/view.js';
 import { localScripts } from '../support/localScripts.js';
 import { SILENT_LOG } from '../support/silentLog.js';

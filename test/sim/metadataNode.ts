@@ -14,8 +14,8 @@ import {
   type HardStateStore,
   StateStoreFullError,
 } from '../../src/cluster/metadata/metadataService.js';
-import type { RaftGroups } from '../../src/cluster/strong/raftGroups.js';
 import { AdminRpc } from '../../src/cluster/transport/adminRpc.js';
+import type { RaftGroups } from '../../src/strong/raftGroups.js';
 import type { DynamicBootstrap } from '../../src/topology/bootstrap.js';
 import type { Strategy } from '../../src/topology/topology.js';
 import { memberOf } from '../../src/topology/topology.js';

@@ -7,7 +7,7 @@ import { recoveredTopology } from '../../src/cluster/metadata/forcedRecovery.js'
 import { decodeHardState } from '../../src/cluster/metadata/hardState.js';
 import { resign } from '../../src/cluster/metadata/resignation.js';
 import { volatileStore } from '../../src/cluster/metadata/stateFile.js';
-import { dropIdentityWithoutRaftFile } from '../../src/cluster/strong/openRaftStorage.js';
+import { dropIdentityWithoutRaftFile } from '../../src/strong/openRaftStorage.js';
 import type { Topology } from '../../src/topology/topology.js';
 import { SILENT_LOG } from '../support/silentLog.js';
 import type { Host } from './host.js';

@@ -1,7 +1,8 @@
 /** The Raft file of a simulated host. A crash can tear the write in progress. */
-import { FileStorage, readRaftFile } from '../../src/cluster/strong/storage.js';
+
 import type { AppendFile, WriteCallback } from '../../src/persistence/disk/appendFile.js';
 import { NO_KEYS } from '../../src/persistence/disk/encryption.js';
+import { FileStorage, readRaftFile } from '../../src/strong/storage.js';
 import { SILENT_LOG } from '../support/silentLog.js';
 import type { Host } from './host.js';
 

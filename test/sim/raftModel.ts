@@ -4,15 +4,15 @@
  */
 import { createHash } from 'node:crypto';
 import type { Random } from '../../src/base/random.js';
-import type { Message } from '../../src/cluster/consensus/raft/codec.js';
-import { type Envelope, Raft } from '../../src/cluster/consensus/raft/raft.js';
+import type { Message } from '../../src/strong/raft/codec.js';
+import { type Envelope, Raft } from '../../src/strong/raft/raft.js';
 import {
   type Configuration,
   type Entry,
   initialState,
   type PersistentState,
   type StateUpdate,
-} from '../../src/cluster/consensus/raft/types.js';
+} from '../../src/strong/raft/types.js';
 
 export interface Packet extends Envelope {
   readonly from: string;

@@ -5,16 +5,16 @@
  * each node learns of a change after a delay of its own.
  */
 
-import type { Message } from '../../src/cluster/consensus/raft/codec.js';
-import { StrongKeyspace, type SubmitStrong } from '../../src/cluster/strong/keyspace.js';
-import { dropIdentityWithoutRaftFile } from '../../src/cluster/strong/openRaftStorage.js';
-import type { RaftGroups, RaftGroupsDeps } from '../../src/cluster/strong/raftGroups.js';
-import { volatileStorage } from '../../src/cluster/strong/storage.js';
-import { decodeRaftRequest } from '../../src/cluster/strong/transport.js';
 import type { ResponseCallback } from '../../src/pipeline/sessions/localClient.js';
 import { type Request, requestFrame } from '../../src/protocol/request.js';
 import { ResponseReader } from '../../src/protocol/responseReader.js';
 import { ID_AT, NAMESPACE_STRONG, REQUEST_HEADER_BYTES } from '../../src/protocol/wire.js';
+import { StrongKeyspace, type SubmitStrong } from '../../src/strong/keyspace.js';
+import { dropIdentityWithoutRaftFile } from '../../src/strong/openRaftStorage.js';
+import type { Message } from '../../src/strong/raft/codec.js';
+import type { RaftGroups, RaftGroupsDeps } from '../../src/strong/raftGroups.js';
+import { volatileStorage } from '../../src/strong/storage.js';
+import { decodeRaftRequest } from '../../src/strong/transport.js';
 import { createBootstrap, initialTopology } from '../../src/topology/bootstrap.js';
 import { applyChange, type Change } from '../../src/topology/change.js';
 import { type Member, memberOf, type Topology } from '../../src/topology/topology.js';

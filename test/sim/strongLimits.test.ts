@@ -1,8 +1,8 @@
 /** The quota of the strong keyspace, and its bounds on memory and on the main thread's work. */
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { StateMachine } from '../../src/cluster/strong/stateMachine.js';
 import type { Request } from '../../src/protocol/request.js';
 import { getRequest, setRequest } from '../../src/protocol/requestBuilders.js';
+import { StateMachine } from '../../src/strong/stateMachine.js';
 import { Script } from './strongCases.js';
 
 const LARGE = 'x'.repeat(250_000);

@@ -4,11 +4,6 @@ import { systemClock } from '../../base/clock.js';
 import { higherVersion } from '../../base/databases.js';
 import { systemRandom } from '../../base/random.js';
 import { versionTimeMs } from '../../base/versionTime.js';
-import {
-  checkFormats,
-  inspectStateFiles,
-  type StateFileReport,
-} from '../../cluster/upgrade/directoryCheck.js';
 import { readKeyFile } from '../../config/keys.js';
 import { readBootId } from '../../config/machine.js';
 import { type Device, encryptedDevice, systemDevice } from '../../persistence/disk/device.js';
@@ -25,6 +20,11 @@ import {
   type SalvageReport,
   salvageFolder,
 } from '../../persistence/recovery/salvage.js';
+import {
+  checkFormats,
+  inspectStateFiles,
+  type StateFileReport,
+} from '../../upgrade/directoryCheck.js';
 import { type CliCommand, print, printResult, type Shell } from '../context.js';
 import { EXIT } from '../exitCodes.js';
 import { jsonText } from '../formatValue.js';

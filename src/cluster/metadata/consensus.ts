@@ -34,14 +34,14 @@ import { applyChange, type Change, ChangeError } from '../../topology/change.js'
 import { type Member, memberOf, NO_DIGEST, type Topology } from '../../topology/topology.js';
 import { decodeTopology, encodeTopology } from '../../topology/topologyCodec.js';
 import { canRun } from '../../topology/versions.js';
-import { compareBallots, higherBallot } from '../consensus/paxos/ballot.js';
+import { compareBallots, higherBallot } from '../paxos/ballot.js';
 import {
   handleRequest,
   handleResponse,
   isMajority,
   type ProposerRules,
   startRound,
-} from '../consensus/paxos/paxos.js';
+} from '../paxos/paxos.js';
 import {
   type Attempt,
   bootstrapVoters,

@@ -9,8 +9,8 @@ import type { Bootstrap } from '../../topology/bootstrap.js';
 import { type Change, isRemoval } from '../../topology/change.js';
 import { type Member, memberOf, NO_DIGEST, type Topology } from '../../topology/topology.js';
 import { decodeTopology, topologyDigest } from '../../topology/topologyCodec.js';
-import type { Ballot } from '../consensus/paxos/ballot.js';
-import type { Round } from '../consensus/paxos/paxos.js';
+import type { Ballot } from '../paxos/ballot.js';
+import type { Round } from '../paxos/paxos.js';
 import type { EncodedTopology, HardState, PaxosInstanceId } from './hardState.js';
 import type { Message, MessageOf } from './message.js';
 

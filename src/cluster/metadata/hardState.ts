@@ -23,8 +23,8 @@ import {
   encodeTopology,
   MAX_TOPOLOGY_BYTES,
 } from '../../topology/topologyCodec.js';
-import { ballotCodec } from '../consensus/paxos/ballot.js';
-import type { Acceptor } from '../consensus/paxos/paxos.js';
+import { ballotCodec } from '../paxos/ballot.js';
+import type { Acceptor } from '../paxos/paxos.js';
 
 /** The value that Paxos decides: an encoded topology. */
 export type EncodedTopology = Uint8Array;

@@ -20,7 +20,7 @@ import {
   readMember,
   writeMember,
 } from '../../topology/topologyCodec.js';
-import { ballotCodec } from '../consensus/paxos/ballot.js';
+import { ballotCodec } from '../paxos/ballot.js';
 import { acceptedCodec, instanceCodec, valueCodec } from './hardState.js';
 
 const paxos = { instance: instanceCodec, ballot: ballotCodec };

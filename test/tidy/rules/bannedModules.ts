@@ -14,7 +14,7 @@ interface Ban {
 const FS_ALLOWED = new RegExp(
   `^src/(${[
     'base/(invariant|packageRoot)',
-    'cluster/strong/leaseFile',
+    'strong/leaseFile',
     'config/readFile',
     'node/threadPriority',
     'node/logging/(file|stdout)Sink',

@@ -6,8 +6,6 @@ import { expect, test } from 'vitest';
 import { packageFile } from '../../../src/base/packageRoot.js';
 import { seededRandom } from '../../../src/base/random.js';
 import { readHints } from '../../../src/cluster/replication/hints/hintFile.js';
-import { inspectStateFiles } from '../../../src/cluster/upgrade/directoryCheck.js';
-import { convertFirstRelease } from '../../../src/cluster/upgrade/firstRelease.js';
 import { readKeyFile } from '../../../src/config/keys.js';
 import {
   type Device,
@@ -20,6 +18,8 @@ import { scanFinishedFile } from '../../../src/persistence/format/verify.js';
 import { readResidents } from '../../../src/persistence/recovery/residentFile.js';
 import { firstRequest } from '../../../src/protocol/requestReader.js';
 import { toLatin1 } from '../../../src/protocol/text.js';
+import { inspectStateFiles } from '../../../src/upgrade/directoryCheck.js';
+import { convertFirstRelease } from '../../../src/upgrade/firstRelease.js';
 import { tempDir } from '../../support/tempDir.js';
 
 const clock = { nowMs: () => 0, monotonicMs: () => 0 };

@@ -1,21 +1,6 @@
 /** Raft's messages and log, and the commands and snapshots of the strong keyspace. */
 import { FieldReader } from '../../../../src/base/fields.js';
 import { ignore } from '../../../../src/base/ignore.js';
-import { readMessage, TYPES, writeMessage } from '../../../../src/cluster/consensus/raft/codec.js';
-import type { Entry } from '../../../../src/cluster/consensus/raft/types.js';
-import { publicOwner } from '../../../../src/cluster/strong/lockQueues.js';
-import { StateMachine } from '../../../../src/cluster/strong/stateMachine.js';
-import {
-  FileStorage,
-  readRaftFile,
-  type SavedReplica,
-} from '../../../../src/cluster/strong/storage.js';
-import {
-  decodeRaftRequest,
-  NODE_STATES,
-  type NodeState,
-  RaftTransport,
-} from '../../../../src/cluster/strong/transport.js';
 import type { AppendFile, WriteCallback } from '../../../../src/persistence/disk/appendFile.js';
 import type { DataKeys } from '../../../../src/persistence/disk/encryption.js';
 import { lockRequest, unlockRequest } from '../../../../src/protocol/lock.js';
@@ -27,6 +12,17 @@ import {
   transactionRequest,
 } from '../../../../src/protocol/transactionBuilder.js';
 import * as wire from '../../../../src/protocol/wire.js';
+import { publicOwner } from '../../../../src/strong/lockQueues.js';
+import { readMessage, TYPES, writeMessage } from '../../../../src/strong/raft/codec.js';
+import type { Entry } from '../../../../src/strong/raft/types.js';
+import { StateMachine } from '../../../../src/strong/stateMachine.js';
+import { FileStorage, readRaftFile, type SavedReplica } from '../../../../src/strong/storage.js';
+import {
+  decodeRaftRequest,
+  NODE_STATES,
+  type NodeState,
+  RaftTransport,
+} from '../../../../src/strong/transport.js';
 import { ManualTimers } from '../../../support/manualTimers.js';
 import { START_MS, versionAt } from '../../persistence/support/files.js';
 import {
