@@ -181,8 +181,9 @@ export function buildCluster(network: Network, options: ClusterOptions): Cluster
     migrationRate: () => services.rebalancer.bytesPerSecond,
     onHousekeeping: () => masters.handover.refresh(),
   });
-  const masters = createMasters(context, { links, controller, data });
-  const services = createServices(context, network, { links, controller, data }, masters.handover);
+  const base = { links, controller, data };
+  const masters = createMasters(context, base);
+  const services = createServices(context, network, base, masters.handover);
   const { lease, handover, failover } = masters;
   const { rebalancer, unsharding, reporter, splitter } = services;
 
@@ -194,8 +195,13 @@ export function buildCluster(network: Network, options: ClusterOptions): Cluster
   log.info({ address, gossipPort, encrypted: config.cluster.keys !== undefined }, 'gossiping');
   const control = [rebalancer, unsharding, failover, lease, reporter, splitter, controller, gossip];
   return {
-    ...{ gossip, view, links, controller, metadata, data, handover, ...services },
-    ...shutdownOf(context, network, { links, controller, data }, masters, control),
+    ...base,
+    ...services,
+    ...shutdownOf(context, network, base, masters, control),
+    gossip,
+    view,
+    metadata,
+    handover,
     cluster: config.cluster.cluster,
     channel: network.channel,
     gossipPort: network.gossipPort ?? gossipPort,

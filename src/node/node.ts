@@ -481,7 +481,9 @@ class RunningNode implements Node {
   }
 
   async #startCluster(clusterState: SharedClusterState, isEmpty: boolean): Promise<ClusterNode> {
-    const [config, log, view] = [this.#config, this.#log, this.#view];
+    const config = this.#config;
+    const log = this.#log;
+    const view = this.#view;
     // A node that cannot persist its hard state would block every migration, so it must exit.
     const onFailure = (error: Error): void => {
       const isFatal = error instanceof DiskFailedError || error instanceof InputError;

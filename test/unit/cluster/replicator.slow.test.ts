@@ -154,19 +154,7 @@ function open(
     timers.runUntilIdle();
     timers.advance(spanMs);
   };
-  return {
-    timers,
-    view,
-    data,
-    asked,
-    progress,
-    expected,
-    write,
-    leave,
-    rig,
-    sent,
-    drop,
-  };
+  return { timers, view, data, asked, progress, expected, write, leave, rig, sent, drop };
 }
 
 test('expects the new instance id of a peer that was readmitted', () => {
