@@ -13,8 +13,8 @@ import type { Runtime } from '../base/runtime.js';
 import { sleep, type Timer, type Timers } from '../base/timers.js';
 import { RequestSampler } from '../cluster/rebalance/requestSampler.js';
 import type { DirectOptions } from '../cluster/replication/directStream.js';
+import { Delivery } from '../cluster/requests/delivery/delivery.js';
 import { MessageBarrier } from '../cluster/requests/delivery/messageBarrier.js';
-import { ReplicaChecks } from '../cluster/requests/delivery/replicaChecks.js';
 import type { ReplicationProgress } from '../cluster/shared/replicationProgress.js';
 import type { SharedClusterState } from '../cluster/sharedClusterState.js';
 import { controlService } from '../cluster/transport/controlLink.js';
@@ -135,7 +135,7 @@ export class ServerThread implements ExchangeHost {
   /** Absent on a standalone node. */
   readonly forwarder: Forwarder | undefined;
   readonly progress: ReplicationProgress | undefined;
-  readonly replicaChecks: ReplicaChecks | undefined;
+  readonly delivery: Delivery | undefined;
   readonly pubSub: PubSub;
   readonly waits: ClientWaiters;
   readonly #deps: ServerThreadDeps;
@@ -181,7 +181,7 @@ export class ServerThread implements ExchangeHost {
         maxBufferedBytes: limits.budget?.forwardingBytes,
         ...(deps.makeLink && { makeLink: deps.makeLink }),
       });
-    this.replicaChecks = this.#createReplicaChecks();
+    this.delivery = this.#createDelivery();
     this.pubSub = this.#createPubSub();
     const guard = (work: () => void): void => this.guard(work);
     this.waits = new ClientWaiters({ ...deps, view: cluster, forwarder: this.forwarder, guard });
@@ -210,16 +210,18 @@ export class ServerThread implements ExchangeHost {
     });
   }
 
-  #createReplicaChecks(): ReplicaChecks | undefined {
-    const { clock, timers, view, progress, forwarder } = this;
-    return progress && forwarder && new ReplicaChecks({ clock, timers, view, progress, forwarder });
+  #createDelivery(): Delivery | undefined {
+    const { clock, timers, view, lane, progress, forwarder } = this;
+    return (
+      progress && forwarder && new Delivery({ clock, timers, view, lane, progress, forwarder })
+    );
   }
 
   #createMessageBarrier(): MessageBarrier | undefined {
-    const { clock, timers, view, progress, forwarder, replicaChecks } = this;
-    if (!progress || !forwarder || !replicaChecks) return undefined;
+    const { clock, timers, view, progress, delivery } = this;
+    if (!progress || !delivery) return undefined;
     const guard = (task: () => void): void => this.guard(task);
-    return new MessageBarrier({ clock, timers, view, progress, forwarder, replicaChecks, guard });
+    return new MessageBarrier({ clock, timers, view, progress, delivery, guard });
   }
 
   #createPubSub(): PubSub {
@@ -344,14 +346,16 @@ export class ServerThread implements ExchangeHost {
 
   #createPipeline(): Pipeline {
     const { store, lane, timers, limits, clusterState, random } = this.#deps;
-    const { counters, forwarder, view } = this;
+    const { counters, forwarder, delivery, view } = this;
     const { maxPipelinedBytes, budget, work, tableBytes } = limits;
     const shared = { counters, maxPipelinedBytes, budget, work, tableBytes };
     const cluster = clusterState &&
-      forwarder && {
+      forwarder &&
+      delivery && {
         progress: clusterState.progress,
         positions: clusterState.positions,
         forwarder,
+        delivery,
         direct: this.#directOptions(clusterState),
         sampler: new RequestSampler(
           clusterState.load,
@@ -374,10 +378,9 @@ export class ServerThread implements ExchangeHost {
       defaultLevel: () => limits.consistency ?? 'one',
       isDraining: () => this.#deps.sharedState.state === DRAINING,
       pubSub: new PubSubService(this.pubSub, limits, timers),
-      peerServices: this.replicaChecks && [
+      peerServices: cluster && [
         backupPageService(this.handleAdmin),
         peerCallService(this.handleAdmin),
-        this.replicaChecks,
         controlService((it) => void this.handleAdmin('gossip', it).catch(ignore)),
       ],
       publisher: this.pubSub,
@@ -579,7 +582,6 @@ export class ServerThread implements ExchangeHost {
   /** Cancels the thread's timers. Connections stay open. */
   stop(): void {
     this.#timeoutTimer.cancel();
-    this.replicaChecks?.stop();
     this.pipeline.stop();
   }
 

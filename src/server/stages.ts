@@ -55,7 +55,7 @@ export interface StagesDeps extends PipelineDeps {
   readonly tableBytes?: number | undefined;
   /** Absent on a node that can never have peers. */
   readonly cluster?:
-    | (Pick<CoordinatorDeps, 'progress' | 'forwarder' | 'sampler'> &
+    | (Pick<CoordinatorDeps, 'progress' | 'forwarder' | 'delivery' | 'sampler'> &
         Pick<ReplicaServiceDeps, 'positions'> &
         Pick<DirectStreamDeps, 'direct'>)
     | undefined;
@@ -87,6 +87,7 @@ function addServices(pipeline: Pipeline, deps: StagesDeps): void {
   const services = [
     topology,
     cluster && tokenService,
+    cluster?.delivery,
     cluster && resyncService(cluster.progress),
     cluster && withholdService(deps),
     cluster && new ReplicaService({ ...deps, ...cluster, pipeline }),
@@ -207,8 +208,6 @@ function addRouting(
         maxWaitingBytes: maxHeldBytes,
         submit: (session, frame) => pipeline.submitLocal(session, frame),
         whenExecuted: pipeline.whenExecuted.bind(pipeline),
-        clearVersion: () =>
-          lane.arenaLanes.map((arena) => arena.clearVersion()).reduce((a, b) => (a > b ? a : b)),
         deliver: (session, responses) => pipeline.relay(session, responses),
         mayHaveEvicted: (key) => lane.mayHaveEvicted(key),
         callLocal: (request, callback) => pipeline.callLocal(request, callback),

@@ -561,9 +561,9 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
   },
   'watermark-confirmed-early': {
     scenario: 'replication',
-    file: 'src/cluster/requests/delivery/readYourWrites.js',
-    find: 'row === undefined ? -1 : progress.peers.ackedRound(row)',
-    replace: 'watermark?.round ?? 0',
+    file: 'src/cluster/requests/delivery/delivery.js',
+    find: 'row === undefined ? -1 : this.#deps.progress.peers.ackedRound(row)',
+    replace: 'this.#deps.progress.round + 1',
     description: 'a watermark check succeeds for writes that were never sent',
   },
   'merge-by-arrival': {

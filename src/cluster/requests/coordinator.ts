@@ -58,7 +58,7 @@ import type { RequestSampler } from '../rebalance/requestSampler.js';
 import { applyClockChecks, type ClockChecksDeps } from './clockChecks.js';
 import { CoordinatedClear, type CoordinatedClearDeps } from './coordinatedClear.js';
 import { applyDefaultLevel } from './defaultLevel.js';
-import { ReadYourWrites, type ReadYourWritesDeps } from './delivery/readYourWrites.js';
+import { ReadYourWrites } from './delivery/readYourWrites.js';
 import { RecentWrites } from './delivery/recentWrites.js';
 import { Dispatcher, type DispatcherDeps } from './dispatcher.js';
 import { allowUnfenced, checkFence, isFenced } from './fenceCheck.js';
@@ -76,8 +76,7 @@ import { detectTimeJumps, hasSteadyRoles, isLocalFrame } from './routing/fastPat
 import { LocalReads } from './routing/localReads.js';
 
 export interface CoordinatorDeps
-  extends Omit<DispatcherDeps, 'readYourWrites' | 'health' | 'failover' | 'onSessionIdle'>,
-    Pick<ReadYourWritesDeps, 'clearVersion'> {
+  extends Omit<DispatcherDeps, 'readYourWrites' | 'health' | 'failover' | 'onSessionIdle'> {
   readonly store: ClockChecksDeps['store'] &
     CoordinatedClearDeps['store'] &
     Pick<Store, 'isRejectingWrites' | 'durableDatabases'>;
@@ -139,11 +138,10 @@ export class Coordinator implements Stage {
     this.#deps = deps;
     const resume = (session: Session, frame: Uint8Array): void => this.#resume(session, frame);
     const readYourWrites = new ReadYourWrites({ ...deps, resume });
-    const localReads = new LocalReads({ ...deps, readYourWrites });
+    const localReads = new LocalReads(deps);
     const recentWrites = new RecentWrites(deps);
     const health = new PeerHealth({
       ...deps,
-      readYourWrites,
       onChange: () => {
         // Requests that have run here in place of a peer must not be overtaken by relayed ones.
         this.#relay.routes.invalidate();
@@ -436,7 +434,7 @@ export class Coordinator implements Stage {
       return false;
     }
     if (reader.opcode === OP_CHECK_WATERMARK) {
-      this.readYourWrites.handleCheck(session, reader, frame);
+      this.#deps.delivery.handleCheck(session, reader, frame);
       return false;
     }
     if (applyClockChecks(this.#deps, session, reader, frame)) return false;
@@ -518,8 +516,8 @@ export class Coordinator implements Stage {
     return this.#dispatcher.idle && this.#clears.idle && this.#relay.unfinished === 0;
   }
 
-  prepareStop(): Promise<void> {
-    return this.readYourWrites.prepareStop();
+  async prepareStop(): Promise<void> {
+    await this.#deps.delivery.prepareStop();
   }
 
   stop(): void {
@@ -527,7 +525,7 @@ export class Coordinator implements Stage {
     this.#confirmationPoll?.cancel();
     this.#relay.routes.stop();
     this.#recentWrites.stop();
-    this.readYourWrites.stop();
+    this.#deps.delivery.stop();
     this.#deps.forwarder.stop();
   }
 }

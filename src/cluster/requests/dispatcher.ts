@@ -33,6 +33,7 @@ import {
 } from '../../protocol/wire.js';
 import type { Member } from '../../topology/topology.js';
 import { isLevelMet } from '../replication/consistencyLevel.js';
+import type { Delivery } from './delivery/delivery.js';
 import { latestTimeMs, type ReadYourWrites, skewDelayMs } from './delivery/readYourWrites.js';
 import { Forwarding, HEDGE_MS } from './forwarding/forwarding.js';
 import { type KeyClaim, KeyOrder } from './keyOrder.js';
@@ -65,6 +66,7 @@ export interface DispatcherDeps extends ReadDeps, Pick<PeekBatcherDeps, 'callLoc
   readonly maxWaitingBytes: number;
   readonly acks: Pick<WriteAcks, 'expect' | 'cancel' | 'whenAcknowledged'>;
   readonly readYourWrites: ReadYourWrites;
+  readonly delivery: Delivery;
   readonly calls: Pipeline['calls'];
   readonly health: PeerHealth;
   readonly failover: FailoverRouting;

@@ -16,7 +16,6 @@
  * the members' clocks must have passed too, so that such a write wins over the peer's last ones.
  */
 import { requestFrame } from '../../protocol/request.js';
-import type { Watermark } from '../../protocol/sessionToken.js';
 import { STATUS } from '../../protocol/status.js';
 import { FLAG_NO_VALUE, FLAG_PEEK, OP_GET } from '../../protocol/wire.js';
 import type { Member } from '../../topology/topology.js';
@@ -37,15 +36,8 @@ interface Links<Test extends keyof Forwarder> extends Pick<NodeContext, 'view'> 
 
 export interface PeerHealthDeps extends Pick<NodeContext, 'view' | 'progress' | 'clock'> {
   readonly forwarder: Forwarder;
-  readonly readYourWrites: {
-    readonly currentWatermark: Watermark;
-    fetchWatermark(of: Member, deadlineMs: number, done: (it: Watermark | undefined) => void): void;
-    findWitnesses(
-      watermarks: readonly Watermark[],
-      owners: readonly Member[],
-      deadlineMs: number,
-      done: (ids: readonly string[] | undefined) => void,
-    ): void;
+  readonly delivery: {
+    confirm(question: { writer: string; holder: string }, done: (verdict: string) => void): void;
   };
   /** The verdict on a peer may have changed. It is never called while a frame is routed. */
   readonly onChange: () => void;
@@ -234,34 +226,25 @@ export class PeerHealth {
     if (missed === undefined) return false;
     const nowMs = clock.monotonicMs();
     missed.untilMs ??= nowMs + MAX_DELIVERY_MS;
-    const executors = [...missed.executors].flatMap((id) =>
-      view.isAlive(id) ? (view.memberOf(id) ?? []) : [],
-    );
+    const executors = [...missed.executors].filter((id) => view.isAlive(id) && view.memberOf(id));
     if (executors.length === 0 || nowMs >= missed.untilMs) {
       this.#missed.delete(member.id);
       return false;
     }
-    if (missed.checks === 0) for (const it of executors) this.#check(member, it, missed);
+    if (missed.checks === 0) for (const id of executors) this.#check(member.id, id, missed);
     return true;
   }
 
-  #check(member: Member, executor: Member, missed: MissedWrites): void {
-    const { view, readYourWrites, onChange } = this.#deps;
-    const deadlineMs = missed.untilMs as number;
-    const finish = (hasAll: boolean): void => {
-      missed.checks--;
-      if (hasAll) missed.executors.delete(executor.id);
-      if (missed.executors.size > 0 || this.#missed.get(member.id) !== missed) return;
-      this.#missed.delete(member.id);
-      onChange();
-    };
-    const confirm = (watermark: Watermark | undefined): void => {
-      if (watermark === undefined) finish(false);
-      else readYourWrites.findWitnesses([watermark], [member], deadlineMs, (it) => finish(!!it));
-    };
+  #check(holder: string, writer: string, missed: MissedWrites): void {
+    const { delivery, onChange } = this.#deps;
     missed.checks++;
-    if (executor.id === view.self) confirm(readYourWrites.currentWatermark);
-    else readYourWrites.fetchWatermark(executor, deadlineMs, confirm);
+    delivery.confirm({ writer, holder }, (verdict) => {
+      missed.checks--;
+      if (verdict === 'met') missed.executors.delete(writer);
+      if (missed.executors.size > 0 || this.#missed.get(holder) !== missed) return;
+      this.#missed.delete(holder);
+      onChange();
+    });
   }
 
   /**

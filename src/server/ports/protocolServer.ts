@@ -13,7 +13,7 @@ export type ProtocolHost = Pick<
   | ('pipeline' | 'limits' | 'clock' | 'timers' | 'isDraining' | 'guard' | 'fail' | 'count')
   | ('counters' | 'lane' | 'sharedState' | 'access' | 'view' | 'progress' | 'pubSub')
   | ('handleAdmin' | 'forwarder' | 'followChanges' | 'recorder' | 'waits' | 'router')
-  | ('replicaChecks' | 'store')
+  | ('delivery' | 'store')
 >;
 
 /** Carries messages between the node's threads, which are named by their lanes. */

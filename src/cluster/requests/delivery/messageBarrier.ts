@@ -11,14 +11,12 @@
  */
 import type { Topology } from '../../../topology/topology.js';
 import type { NodeContext } from '../../replication/nodeContext.js';
-import type { Forwarder } from '../../transport/forwarder.js';
 import { MAX_STALENESS_MS } from '../routing/localReads.js';
-import type { ReplicaChecks } from './replicaChecks.js';
+import { askAll, type Delivery, type Question } from './delivery.js';
 
 export interface MessageBarrierDeps
   extends Pick<NodeContext, 'clock' | 'timers' | 'view' | 'progress'> {
-  readonly forwarder: Pick<Forwarder, 'runOf'>;
-  readonly replicaChecks: Pick<ReplicaChecks, 'check'>;
+  readonly delivery: Pick<Delivery, 'confirm'>;
   /** Runs a task, and fails the thread if it throws. */
   readonly guard: (task: () => void) => void;
 }
@@ -28,17 +26,11 @@ const MAX_BATCH_WAIT_MS = 50;
 /** After a batch has failed or timed out, no message waits for this long. */
 const BACKOFF_MS = 1_000;
 
-/** The copies that `holder` has of the writes of `executor`, both by id. */
-interface Pair {
-  readonly executor: string;
-  readonly holder: string;
-}
-
 /** One per thread. */
 export class MessageBarrier {
   readonly #deps: MessageBarrierDeps;
-  /** The pairs to check, and the topology that they belong to. */
-  #pairs: readonly Pair[] = [];
+  /** The pairs of a writer and a holder to check, and the topology that they belong to. */
+  #pairs: readonly Question[] = [];
   #topology: Topology | undefined;
   /** The deliveries of the next batch. */
   readonly #waiting: (() => void)[] = [];
@@ -75,7 +67,7 @@ export class MessageBarrier {
   }
 
   #checkBatch(): void {
-    const { view, timers, guard } = this.#deps;
+    const { view, timers, delivery, guard } = this.#deps;
     const batch = this.#waiting.splice(0);
     let isFinished = false;
     const finish = (isCurrent: boolean): void => {
@@ -87,15 +79,7 @@ export class MessageBarrier {
     const timer = timers.after(MAX_BATCH_WAIT_MS, () => finish(false));
     if (this.#topology !== view.topology) this.#pairs = this.#findPairs();
     this.#topology = view.topology;
-    void Promise.all(this.#pairs.map((pair) => this.#check(pair))).then((results) =>
-      finish(!results.includes(false)),
-    );
-  }
-
-  async #check({ executor, holder }: Pair): Promise<boolean> {
-    const run = this.#deps.forwarder.runOf(executor);
-    if (run === undefined) return false;
-    return (await this.#deps.replicaChecks.check(executor, run, holder)) === 'met';
+    askAll(this.#pairs, (pair, done) => delivery.confirm(pair, done), finish);
   }
 
   #release(batch: (() => void)[], isCurrent: boolean): void {
@@ -113,16 +97,16 @@ export class MessageBarrier {
    * Covers every copy that `LocalReads` could choose, and every owner that could be its master,
    * because another thread may learn of a failover first.
    */
-  #findPairs(): Pair[] {
+  #findPairs(): Question[] {
     const { view } = this.#deps;
     const ownZone = view.memberOf(view.self)?.zone;
-    const pairs = new Map<string, Pair>();
+    const pairs = new Map<string, Question>();
     for (const owners of view.distinctHolders()) {
       const isOwner = owners.some(({ id }) => id === view.self);
       for (const { id: holder, zone } of owners) {
         if (isOwner ? holder !== view.self : !ownZone || zone !== ownZone) continue;
-        for (const { id: executor } of owners)
-          if (executor !== holder) pairs.set(`${executor} ${holder}`, { executor, holder });
+        for (const { id: writer } of owners)
+          if (writer !== holder) pairs.set(`${writer} ${holder}`, { writer, holder });
       }
     }
     return [...pairs.values()];

@@ -13,7 +13,6 @@ import { u16At, u32At } from '../../../protocol/bytes.js';
 import { isCall, isCallPart } from '../../../protocol/commands.js';
 import { firstRequest, valueOffsetOf } from '../../../protocol/requestReader.js';
 import { isMarkedOneKey, slotsOf } from '../../../protocol/resp/call.js';
-import { STATUS } from '../../../protocol/status.js';
 import {
   REQUEST_FLAGS_AT,
   REQUEST_KEY_LENGTH_AT,
@@ -22,11 +21,13 @@ import {
 import type { Member } from '../../../topology/topology.js';
 import { isAfter } from '../../shared/forwardedWrites.js';
 import { hashKey } from '../keyOrder.js';
+import { isResponsive } from '../peerHealth.js';
 import type { ReplicaAccess } from '../quorum/quorumRead.js';
-import { ALL_REPLICAS, replicaCheckRequest } from './replicaChecks.js';
+import { ALL_REPLICAS, type Delivery } from './delivery.js';
 
 export interface RecentWritesDeps extends Omit<ReplicaAccess, 'callLocal'> {
   readonly calls: Pick<Pipeline['calls'], 'keysOf' | 'hasOnlyKey'>;
+  readonly delivery: Pick<Delivery, 'confirm'>;
 }
 
 /** The time between the checks of a peer grows with their number, which bounds the node's rate. */
@@ -54,7 +55,7 @@ export class RecentWrites {
     this.#deps = deps;
   }
 
-  /** For the write at `at`, once `target` has responded to it. */
+  /** Records the write at `at`, once the peer that has executed it has responded. */
   record({ id }: Member, frame: Uint8Array, at: number): void {
     const { view, progress, calls } = this.#deps;
     const keyEnd = valueOffsetOf(frame, at);
@@ -88,7 +89,7 @@ export class RecentWrites {
     return peer;
   }
 
-  /** Whether the replicas of `target` may lack a write of the keys that a request reads. */
+  /** Whether the replicas of a peer may lack a write of the keys that a request reads. */
   affect({ id }: Member, request: Uint8Array): boolean {
     const { view, progress, calls } = this.#deps;
     const { opcode, keyAt, valueAt } = firstRequest(request);
@@ -121,24 +122,22 @@ export class RecentWrites {
   }
 
   #tick(id: string, unconfirmed: Unconfirmed): void {
-    const { view, progress, forwarder, clock } = this.#deps;
+    const { view, progress, delivery } = this.#deps;
     const member = view.isAlive(id) ? view.memberOf(id) : undefined;
     const replicated = this.#replicated(id);
-    const run = forwarder.runOf(id);
-    if (!member || !run || replicated === undefined || !isAfter(unconfirmed.interval, replicated)) {
+    if (!member || replicated === undefined || !isAfter(unconfirmed.interval, replicated)) {
       this.#unconfirmed.delete(id);
       return;
     }
     const isDue = replicated === unconfirmed.replicated && !unconfirmed.isChecking;
     unconfirmed.replicated = replicated;
-    if (!isDue || !forwarder.isResponsive(member)) return;
+    if (!isDue || !isResponsive(this.#deps, member)) return;
     const interval = progress.forwardedWrites.endInterval();
-    const request = replicaCheckRequest(run, ALL_REPLICAS);
     unconfirmed.isChecking = true;
-    forwarder.request(member, request, clock.monotonicMs() + CHECK_MS.max, (response) => {
+    delivery.confirm({ writer: id, holder: ALL_REPLICAS }, (verdict) => {
       const row = progress.peers.rowOf(id);
       unconfirmed.isChecking = false;
-      if (response?.status !== STATUS.OK || row === undefined) return;
+      if (verdict !== 'met' || row === undefined) return;
       progress.forwardedWrites.raiseReplicatedInterval(row, interval);
       unconfirmed.replicated = interval;
     });

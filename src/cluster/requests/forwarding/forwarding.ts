@@ -23,6 +23,7 @@ import type { Member } from '../../../topology/topology.js';
 import { CLOCK_REQUEST } from '../../replication/clockMonitor.js';
 import { decodeReplicaResponse, peekRequest } from '../../replication/replicaRequests.js';
 import type { PendingRequest } from '../../transport/forwarder.js';
+import type { Delivery } from '../delivery/delivery.js';
 import { latestTimeMs, type ReadYourWrites, skewDelayMs } from '../delivery/readYourWrites.js';
 import type { KeyRequest } from '../keyRequest.js';
 import { canReach, type PeerHealth } from '../peerHealth.js';
@@ -40,7 +41,8 @@ import {
 
 /** Exactly one of the four callbacks is called for each request. */
 export interface ForwardingDeps extends ReplicaAccess, LostResponseDeps {
-  readonly readYourWrites: Pick<ReadYourWrites, 'fetchWatermark' | 'awaitWritesOf'>;
+  readonly readYourWrites: Pick<ReadYourWrites, 'fetchWatermark'>;
+  readonly delivery: Pick<Delivery, 'confirm'>;
   readonly health: Pick<PeerHealth, 'maySendTo'>;
   readonly failover: FailoverRouting;
   readonly respond: (request: KeyRequest, response: Uint8Array) => void;
@@ -233,13 +235,16 @@ export class Forwarding {
 
   /** Step 4: brings this node's copy up to date with the forwarded write. */
   #fetchResult(request: KeyRequest, target: Member, done: () => void): void {
-    const { view, clock, readYourWrites } = this.#deps;
+    const { view, clock, delivery } = this.#deps;
     const deadlineMs = clock.monotonicMs() + FETCH_RESULT_MS;
     const fetch = (): void => this.#sync(request, target, view.self, deadlineMs, done);
     // A chain acknowledges a write only when the node that serves its reads has it.
     if (view.rules.acks === 'allInSync') done();
     else if (!mayUseElements(request) || this.#ownerToSync(request) === undefined) fetch();
-    else readYourWrites.awaitWritesOf(target, deadlineMs, (hasAll) => (hasAll ? done() : fetch()));
+    else {
+      const question = { writer: target.id, holder: view.self, timeoutMs: FETCH_RESULT_MS };
+      delivery.confirm(question, (verdict) => (verdict === 'met' ? done() : fetch()));
+    }
   }
 
   /** With a token, fetches the watermark of the write before responding. */

@@ -3,21 +3,17 @@
  * place of the master's.
  *
  * A copy is used if it is known to have all that the master had written at some recent moment, and
- * this node has forwarded no write to the key's slot since. That is checked with the watermarks of
- * `readYourWrites.ts`, for each pair of a master and a copy, and only while there are reads. No
- * read waits for a check: it goes to the master instead. For the writes that a message announces,
- * see `messageBarrier.ts`.
+ * this node has forwarded no write to the key's slot since. `delivery.ts` confirms that for each
+ * pair of a master and a copy, and only while there are reads. No read waits for a check: it goes
+ * to the master instead. For the writes that a message announces, see `messageBarrier.ts`.
  */
 import { masterAmong } from '../../../topology/masters.js';
 import type { Member } from '../../../topology/topology.js';
 import type { NodeContext } from '../../replication/nodeContext.js';
-import type { ReadYourWrites } from '../delivery/readYourWrites.js';
+import type { Delivery } from '../delivery/delivery.js';
 
 export interface LocalReadsDeps extends Pick<NodeContext, 'view' | 'progress' | 'clock'> {
-  readonly readYourWrites: Pick<
-    ReadYourWrites,
-    'awaitWritesOf' | 'fetchWatermark' | 'findWitnesses'
-  >;
+  readonly delivery: Pick<Delivery, 'confirm'>;
 }
 
 /** No read misses a write of a working master that is older than this. */
@@ -125,26 +121,17 @@ export class LocalReads {
   }
 
   #check(copy: Copy): void {
-    const { view, progress, readYourWrites } = this.#deps;
-    const { master, holder } = copy;
+    const { progress, delivery } = this.#deps;
     const startMs = this.#nowMs;
-    const deadlineMs = startMs + MAX_STALENESS_MS;
     const interval = progress.forwardedWrites.endIntervalOfSlots(startMs);
     copy.isChecking = true;
     copy.checkedMs = startMs;
     copy.refusedReads = 0;
-    const finish = (hasAll: boolean): void => {
+    delivery.confirm({ writer: copy.master.id, holder: copy.holder.id }, (verdict) => {
       copy.isChecking = false;
-      if (!hasAll) return;
+      if (verdict !== 'met') return;
       copy.interval = interval;
       copy.confirmedMs = startMs;
-    };
-    if (holder.id === view.self) readYourWrites.awaitWritesOf(master, deadlineMs, finish);
-    else {
-      readYourWrites.fetchWatermark(master, deadlineMs, (watermark) => {
-        if (watermark === undefined) finish(false);
-        else readYourWrites.findWitnesses([watermark], [holder], deadlineMs, (it) => finish(!!it));
-      });
-    }
+    });
   }
 }

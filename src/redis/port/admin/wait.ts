@@ -1,10 +1,10 @@
 /**
  * WAIT. An owner has the connection's writes once it has everything that their executors have
- * executed so far, so only those nodes are asked (`cluster/requests/delivery/replicaChecks.ts`).
+ * executed so far, so only those nodes are asked (`cluster/requests/delivery/delivery.ts`).
  */
 import { withResolvers } from '../../../base/promises.js';
 import type { Timer } from '../../../base/timers.js';
-import type { ReplicaVerdict } from '../../../cluster/requests/delivery/replicaChecks.js';
+import type { Verdict } from '../../../cluster/requests/delivery/delivery.js';
 import { ReplyError } from '../../../protocol/resp/reply.js';
 import type { ProtocolHost } from '../../../server/ports/protocolServer.js';
 import type { Member } from '../../../topology/topology.js';
@@ -17,12 +17,12 @@ import { WriteSet } from '../writeSet.js';
 /** How often owners that lack writes are checked again. */
 const POLL_MS = 50;
 
-/** Whether one replica has the writes of one executor. */
+/** Whether one owner has the writes of one executor. */
 interface Check {
-  readonly executor: string;
+  readonly writer: string;
   readonly run: string;
-  readonly replica: string;
-  state: ReplicaVerdict | 'running';
+  readonly holder: string;
+  state: Verdict | 'running';
 }
 
 /** The writes that earlier WAITs have confirmed, and the lowest of their results. */
@@ -69,18 +69,18 @@ class ReplicaCount {
     const owners = new Set<string>();
     for (const holders of this.#holders) for (const { id } of holders) owners.add(id);
     this.#checks = [];
-    for (const [executor, run] of executorsOf(thread, this.#writes, this.#holders))
-      for (const replica of owners)
-        if (replica !== executor) this.#checks.push({ executor, run, replica, state: 'pending' });
+    for (const [writer, run] of executorsOf(thread, this.#writes, this.#holders))
+      for (const holder of owners)
+        if (holder !== writer) this.#checks.push({ writer, run, holder, state: 'pending' });
   }
 
   #poll(): void {
-    const { view, clock, timers, replicaChecks } = this.#client.host.thread;
+    const { view, clock, timers, delivery } = this.#client.host.thread;
     if (view.topology?.version !== this.#version) this.#plan();
     for (const check of this.#checks) {
-      if (check.state !== 'pending' || !view.isAlive(check.replica)) continue;
+      if (check.state !== 'pending' || !view.isAlive(check.holder)) continue;
       check.state = 'running';
-      void replicaChecks?.check(check.executor, check.run, check.replica).then((verdict) => {
+      delivery?.confirm(check, (verdict) => {
         check.state = verdict;
         if (this.#timer !== undefined) this.#finishIfDecided();
       });
@@ -121,7 +121,7 @@ class ReplicaCount {
   #count(): number {
     const { view } = this.#client.host.thread;
     const lacking = new Set(view.down);
-    for (const { replica, state } of this.#checks) if (state !== 'met') lacking.add(replica);
+    for (const { holder, state } of this.#checks) if (state !== 'met') lacking.add(holder);
     let fewest = this.#holders[0]?.length ?? 0;
     for (const holders of this.#holders) {
       let copies = 0;

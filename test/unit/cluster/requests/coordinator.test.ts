@@ -8,6 +8,7 @@ import {
   watermarkResponse,
 } from '../../../../src/cluster/replication/watermarkCheck.js';
 import { Coordinator } from '../../../../src/cluster/requests/coordinator.js';
+import { Delivery } from '../../../../src/cluster/requests/delivery/delivery.js';
 import type { PendingWrite } from '../../../../src/cluster/requests/quorum/writeAcks.js';
 import { ReplicationProgress } from '../../../../src/cluster/shared/replicationProgress.js';
 import { Forwarder } from '../../../../src/cluster/transport/forwarder.js';
@@ -102,6 +103,8 @@ class ExpectedWrites {
   }
 }
 
+const lane = { arenaLanes: [{ clearVersion: () => 0n }] };
+
 /** The dependencies that stand for the local store, for tests that must not read it. */
 function withoutStore(timers: ManualTimers) {
   return {
@@ -109,7 +112,6 @@ function withoutStore(timers: ManualTimers) {
     durableAcks: { merge: () => expect.fail('unexpected durable merge') },
     callLocalFrame: () => expect.fail('unexpected local read'),
     whenExecuted: (_: Session, _deadlineMs: number, callback: () => void) => timers.soon(callback),
-    clearVersion: () => 0n,
     mayHaveEvicted: () => false,
     defaultLevel: () => 'one' as const,
     calls: {
@@ -154,12 +156,10 @@ function rig(strategy: Strategy = 'multi-master') {
     },
   });
   const acks = new ExpectedWrites();
+  const node = { view, progress, forwarder, clock: timers, timers, lane };
   const coordinator = new Coordinator({
-    view,
-    progress,
-    forwarder,
-    clock: timers,
-    timers,
+    ...node,
+    delivery: new Delivery(node),
     maxWaitingBytes: 1000,
     acks,
     ...withoutStore(timers),
@@ -254,11 +254,11 @@ describe('a node that cannot reach the master', () => {
     };
     const executed: number[] = [];
     const acks = new ExpectedWrites();
+    const forwarder = new Forwarder({ ...shared, self: () => 'b', makeLink });
+    const node = { ...shared, view, progress: ReplicationProgress.create(1), forwarder, lane };
     const coordinator = new Coordinator({
-      ...shared,
-      view,
-      progress: ReplicationProgress.create(1),
-      forwarder: new Forwarder({ ...shared, self: () => 'b', makeLink }),
+      ...node,
+      delivery: new Delivery(node),
       maxWaitingBytes: 1000,
       acks,
       ...withoutStore(timers),

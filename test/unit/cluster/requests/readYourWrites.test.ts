@@ -6,6 +6,7 @@ import {
   watermarkRequest,
   watermarkResponse,
 } from '../../../../src/cluster/replication/watermarkCheck.js';
+import { Delivery } from '../../../../src/cluster/requests/delivery/delivery.js';
 import { ReadYourWrites } from '../../../../src/cluster/requests/delivery/readYourWrites.js';
 import { tokenService } from '../../../../src/cluster/requests/tokenService.js';
 import { ReplicationProgress } from '../../../../src/cluster/shared/replicationProgress.js';
@@ -66,6 +67,7 @@ interface TestNode {
   readonly progress: ReplicationProgress;
   readonly view: ClusterView;
   readonly readYourWrites: ReadYourWrites;
+  readonly delivery: Delivery;
   readonly resumed: Uint8Array[];
   readonly forwarder: Forwarder;
 }
@@ -80,6 +82,8 @@ function createNode(id: string, run: string, makeLink: LinkFactory): TestNode {
   const random = seededRandom(1);
   const shared = { clock, timers, random, makeLink, credentials: NO_CREDENTIALS, self: () => id };
   const forwarder = new Forwarder(shared);
+  const lane = { arenaLanes: [{ clearVersion: () => firstVersionAt(TIME_MS) }] };
+  const delivery = new Delivery({ view, progress, forwarder, clock, timers, lane });
   const readYourWrites = new ReadYourWrites({
     view,
     progress,
@@ -87,11 +91,10 @@ function createNode(id: string, run: string, makeLink: LinkFactory): TestNode {
     clock,
     timers,
     maxWaitingBytes: 100,
-    clearVersion: () => firstVersionAt(TIME_MS),
-    deliver: (session, responses) => void session.deliver(responses, 0),
+    delivery,
     resume: (_, frame) => void resumed.push(frame),
   });
-  return { progress, view, readYourWrites, resumed, forwarder };
+  return { progress, view, readYourWrites, delivery, resumed, forwarder };
 }
 
 const noLink: LinkFactory = () => ({ up: false, failed: true, start() {}, drop() {}, stop() {} });
@@ -111,7 +114,7 @@ function pair(): { a: TestNode; b: TestNode; rowOfA: number; rowOfB: number } {
     };
     const send = (frame: Uint8Array): void => {
       const reader = new RequestReader(frame);
-      while (reader.next()) a.readYourWrites.handleCheck(peer, reader, frame);
+      while (reader.next()) a.delivery.handleCheck(peer, reader, frame);
     };
     const start = (): void => deps.onUp(send, RUN_A);
     return { up: true, failed: false, start, drop() {}, stop() {} };
@@ -127,8 +130,8 @@ function pair(): { a: TestNode; b: TestNode; rowOfA: number; rowOfB: number } {
 
 const nodes: TestNode[] = [];
 afterEach(() => {
-  for (const { readYourWrites, forwarder } of nodes.splice(0)) {
-    readYourWrites.stop();
+  for (const { delivery, forwarder } of nodes.splice(0)) {
+    delivery.stop();
     forwarder.stop();
   }
 });
@@ -234,7 +237,7 @@ describe('watermark checks', () => {
     const request = watermarkRequest(check, 1000);
     const reader = new RequestReader(request);
     reader.next();
-    a.readYourWrites.handleCheck(client, reader, request);
+    a.delivery.handleCheck(client, reader, request);
     pass(PAST_WAIT_MS);
     expect(client.received[0]?.[8]).toBe(status);
   });
@@ -247,7 +250,7 @@ describe('watermark checks', () => {
     );
     const reader = new RequestReader(request);
     reader.next();
-    a.readYourWrites.handleCheck(client, reader, request);
+    a.delivery.handleCheck(client, reader, request);
     expect(client.received[0]?.[8]).toBe(STATUS.FORBIDDEN);
   });
 });
@@ -349,16 +352,16 @@ describe('a frame with a token', () => {
     const otherThread = new ReplicationProgress(b.progress.buffer);
     otherThread.peers.raiseReachedRound(rowOfA, RUN_A, 5);
     otherThread.peers.raiseReachedRound(rowOfA, RUN_A, 4);
-    expect(b.readYourWrites.statusOf(watermarkOfA(5))).toBe('met');
-    expect(b.readYourWrites.statusOf(watermarkOfA(6))).toBe('pending');
+    expect(b.delivery.statusOf(watermarkOfA(5))).toBe('met');
+    expect(b.delivery.statusOf(watermarkOfA(6))).toBe('pending');
     b.progress.peers.setRunId(rowOfA, RUN_B);
     otherThread.peers.raiseReachedRound(rowOfA, RUN_A, 7);
-    expect(b.readYourWrites.statusOf(watermarkOfA(1, RUN_B))).toBe('pending');
+    expect(b.delivery.statusOf(watermarkOfA(1, RUN_B))).toBe('pending');
   });
 
   test('is not held for a local watermark; too many held frames overflow', () => {
     const { b, client, token, tokenState } = rig();
-    token.record(b.readYourWrites.currentWatermark);
+    token.record(b.delivery.issueWatermark());
     expect(b.readYourWrites.hold(client, tokenState, frame(1))).toBe(false);
     token.record(watermarkOfA(5));
     expect(b.readYourWrites.hold(client, tokenState, new Uint8Array(60))).toBe(true);

@@ -2,6 +2,7 @@
 
 import type { Quota } from '../../../../src/base/databases.js';
 import { seededRandom } from '../../../../src/base/random.js';
+import { Delivery } from '../../../../src/cluster/requests/delivery/delivery.js';
 import { ReplicationProgress } from '../../../../src/cluster/shared/replicationProgress.js';
 import { Forwarder } from '../../../../src/cluster/transport/forwarder.js';
 import { NO_CREDENTIALS } from '../../../../src/cluster/transport/peerCredentials.js';
@@ -78,6 +79,8 @@ export class LinkedNode {
       random: seededRandom(1),
       makeLink: (deps) => cluster.node(deps.host).#accept(deps),
     });
+    const { forwarder } = this;
+    const delivery = new Delivery({ ...shared, view, lane, progress, forwarder });
     this.pipeline = buildPipeline({
       scriptCache: localScripts(),
       ...shared,
@@ -89,7 +92,7 @@ export class LinkedNode {
       log: undefined,
       callRunner: RedisCallRunner,
       tier: reader && { reader },
-      cluster: { progress, positions: new PositionTable(), forwarder: this.forwarder },
+      cluster: { progress, positions: new PositionTable(), forwarder, delivery },
       store,
       nextDot: dotSource(store.runId, SharedState.create(1)),
       onFailure: (error) => {

@@ -10,7 +10,7 @@ import { withholdRequest } from '../../../../src/cluster/remote/withholdRequest.
 import { CLOCK_REQUEST } from '../../../../src/cluster/replication/clockMonitor.js';
 import { decodeFence, encodeFence } from '../../../../src/cluster/replication/epochFence.js';
 import * as watermark from '../../../../src/cluster/replication/watermarkCheck.js';
-import { replicaCheckRequest } from '../../../../src/cluster/requests/delivery/replicaChecks.js';
+import { replicaCheckRequest } from '../../../../src/cluster/requests/delivery/delivery.js';
 import {
   FOR_MASTER,
   indirectRequest,

@@ -2,7 +2,7 @@
 import { setImmediate } from 'node:timers/promises';
 import { expect, test } from 'vitest';
 import { SLOTS } from '../../../../src/base/slot.js';
-import type { ReplicaVerdict } from '../../../../src/cluster/requests/delivery/replicaChecks.js';
+import type { Question, Verdict } from '../../../../src/cluster/requests/delivery/delivery.js';
 import { wait } from '../../../../src/redis/port/admin/wait.js';
 import type { ConnectionState } from '../../../../src/redis/port/connectionState.js';
 import { ANY_SLOT, WriteSet } from '../../../../src/redis/port/writeSet.js';
@@ -19,13 +19,13 @@ function connect(changes: Partial<Topology> = {}) {
   view.identify('a');
   view.setTopology({ ...TOPOLOGY, ...changes });
   /** By the ids of the executor and the replica; the default is `met`. */
-  const verdicts: Record<string, ReplicaVerdict> = {};
+  const verdicts: Record<string, Verdict> = {};
   const asked = new Set<string>();
-  const check = async (executor: string, _run: string, replica: string) => {
-    asked.add(executor + replica);
-    return verdicts[executor + replica] ?? 'met';
+  const confirm = ({ writer, holder }: Question, done: (verdict: Verdict) => void): void => {
+    asked.add(writer + holder);
+    queueMicrotask(() => done(verdicts[writer + holder] ?? 'met'));
   };
-  const thread = { view, timers, clock: timers, progress: {}, replicaChecks: { check } };
+  const thread = { view, timers, clock: timers, progress: {}, delivery: { confirm } };
   const session = { writes: new WriteSet(view) };
   const client = { host: { thread }, session, onBlocked() {} } as unknown as ConnectionState;
   /** Writes to a slot that has these owners, on the first of them. */

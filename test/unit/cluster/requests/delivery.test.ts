@@ -1,16 +1,21 @@
 import { setImmediate } from 'node:timers/promises';
 import { expect, onTestFinished, test } from 'vitest';
 import {
-  ReplicaChecks,
+  Delivery,
   replicaCheckRequest,
-} from '../../../../src/cluster/requests/delivery/replicaChecks.js';
+  type Verdict,
+} from '../../../../src/cluster/requests/delivery/delivery.js';
 import { ReplicationProgress } from '../../../../src/cluster/shared/replicationProgress.js';
 import type { Session } from '../../../../src/pipeline/sessions/session.js';
 import { firstRequest } from '../../../../src/protocol/requestReader.js';
 import { responseMessage } from '../../../../src/protocol/response.js';
 import { firstResponse } from '../../../../src/protocol/responseReader.js';
 import { STATUS } from '../../../../src/protocol/status.js';
-import { OP_CHECK_REPLICA, OP_CHECK_WATERMARK } from '../../../../src/protocol/wire.js';
+import {
+  OP_CHECK_REPLICA,
+  OP_CHECK_WATERMARK,
+  RESPONSE_VERSION,
+} from '../../../../src/protocol/wire.js';
 import { ClusterView } from '../../../../src/topology/view.js';
 import { ManualTimers } from '../../../support/manualTimers.js';
 import { firstTopology, member } from '../support/clusters.js';
@@ -26,31 +31,39 @@ function createNode() {
   const view = new ClusterView();
   view.identify('a');
   view.setTopology(firstTopology([...'abc'].map((id) => member(id))));
-  const peers = { status: STATUS.OK as number, asked: [] as [string, number][] };
-  const checks = new ReplicaChecks({
+  const peers = { status: STATUS.OK as number, version: 1n, asked: [] as [string, number][] };
+  const delivery = new Delivery({
     clock: timers,
     timers,
     view,
     progress,
+    lane: { arenaLanes: [{ clearVersion: () => 1n }] },
     forwarder: {
+      canReach: () => true,
+      runOf: () => RUN,
+      onRun() {},
       request({ id }, request, _deadlineMs, callback) {
         const { opcode } = firstRequest(request);
         peers.asked.push([id, opcode]);
-        callback(firstResponse(responseMessage({ id: 0, opcode, status: peers.status })));
+        const { status, version } = peers;
+        const response = { id: 0, opcode, status, flags: RESPONSE_VERSION, version };
+        callback(firstResponse(responseMessage(response)));
       },
     },
   });
-  onTestFinished(() => checks.stop());
+  onTestFinished(() => delivery.stop());
+  const ask = (writer: string) =>
+    new Promise<Verdict>((resolve) => delivery.confirm({ writer, holder: 'b' }, resolve));
   /** `meanwhile` runs once the check has started. */
   const check = (meanwhile = (): void => {}) => {
-    const verdict = checks.check('a', RUN, 'b');
+    const verdict = ask('a');
     timers.runUntilIdle();
     meanwhile();
     timers.advance(200);
     return verdict;
   };
   const acknowledge = (): void => progress.peers.setAckedRound(row, progress.beginRound());
-  return { timers, progress, row, peers, checks, check, acknowledge };
+  return { timers, progress, row, peers, delivery, ask, check, acknowledge };
 }
 
 test('once the replica has confirmed, a later round suffices, and no node is asked', async () => {
@@ -81,24 +94,32 @@ test('after writes were dropped, no round counts until the replica has repaired 
 });
 
 test('only the checks of one batch share a request to the executor', async () => {
-  const { timers, peers, checks } = createNode();
-  const verdicts = Array.from({ length: 20 }, () => checks.check('c', RUN, 'b'));
+  const { timers, peers, ask } = createNode();
+  const verdicts = Array.from({ length: 20 }, () => ask('c'));
   timers.runUntilIdle();
   peers.status = STATUS.NOT_FOUND;
-  const later = checks.check('c', RUN, 'b');
+  const later = ask('c');
   timers.runUntilIdle();
   expect([...new Set(await Promise.all(verdicts)), await later]).toEqual(['met', 'ended']);
   expect(peers.asked).toEqual(Array(2).fill(['c', OP_CHECK_REPLICA]));
 });
 
+test('the answer of a writer with a newer topology does not count', async () => {
+  const { timers, peers, ask } = createNode();
+  peers.version = 2n;
+  const verdict = ask('c');
+  timers.runUntilIdle();
+  expect(await verdict).toBe('pending');
+});
+
 test('a batch starts when the one before has ended, or has taken too long', async () => {
-  const { timers, peers, checks, check, acknowledge } = createNode();
+  const { timers, peers, ask, check, acknowledge } = createNode();
   await check();
   for (const end of [acknowledge, () => timers.advance(5)]) {
     peers.asked.length = 0;
-    void checks.check('a', RUN, 'b');
+    void ask('a');
     timers.runUntilIdle();
-    void checks.check('c', RUN, 'b');
+    void ask('c');
     timers.runUntilIdle();
     expect(peers.asked).toEqual([]);
     end();
@@ -114,7 +135,7 @@ test.each([
   const statuses: number[] = [];
   const send = (bytes: Uint8Array): void => void statuses.push(firstResponse(bytes).status);
   const session = { isPeer, isOpen: true, send } as unknown as Session;
-  createNode().checks.handle(session, firstRequest(replicaCheckRequest(run, 'b')));
+  createNode().delivery.handle(session, firstRequest(replicaCheckRequest(run, 'b')));
   await setImmediate();
   expect(statuses).toEqual([status]);
 });
