@@ -1,7 +1,8 @@
 /** The order of a Redis client's messages, among themselves and after the writes before them. */
 import { setImmediate } from 'node:timers/promises';
-import { describe, expect, it } from 'vitest';
+import { beforeAll, describe, expect, it } from 'vitest';
 import { seededRandom } from '../../src/base/random.js';
+import { loadScriptEngine } from '../../src/redis/scripting/evalCommands.js';
 import type { Strategy } from '../../src/topology/topology.js';
 import { seed } from '../support/seed.js';
 import { RespSocket } from './respSocket.js';
@@ -10,6 +11,9 @@ import { ScriptedCluster, SECOND_MS } from './scriptedCluster.js';
 type Command = readonly string[];
 
 const SET_AND_PUBLISH = "redis.call('set', KEYS[1], ARGV[1]) redis.call('publish', 'c', ARGV[1])";
+
+// Loading takes real time, in which the simulated time of a test could run out.
+beforeAll(loadScriptEngine);
 
 /** Node a is the master of `key`, and b has a copy. Node d has none, but is in the zone of b. */
 async function start(listenerId: string, strategy: Strategy = 'multi-master') {
