@@ -18,6 +18,7 @@ import { ProgressPoller } from '../../replication/progressPoller.js';
 import type { Forwarder } from '../../transport/forwarder.js';
 import { FOR_MASTER } from '../forwarding/peerRequests.js';
 import { DEFAULT_TIMEOUT_MS } from '../keyRequest.js';
+import { canReach } from '../peerHealth.js';
 import { routeDurable } from '../routing/durableRouting.js';
 
 export interface DurableAcksDeps
@@ -91,7 +92,7 @@ export class DurableAcks implements Stage {
         this.#awaitQuorum(round, (status) => respond(status === STATUS.OK ? copy : undefined));
       };
       const end = pipeline.callLocalFrame(bytes, onResponse, session.principal);
-    } else if (mayForward && master && master.id !== view.self && forwarder.canReach(master)) {
+    } else if (mayForward && master && master.id !== view.self && canReach(this.#deps, master)) {
       const deadlineMs = clock.monotonicMs() + DEFAULT_TIMEOUT_MS;
       forwarder.request(
         master,
