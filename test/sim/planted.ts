@@ -448,7 +448,7 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
     scenario: 'replaced',
     file: 'src/cluster/requests/coordinator.js',
     find: 'choosesOwners && (!isRead(opcode) ||',
-    replace: 'choosesOwners && (!isRead(opcode) && isLevelOne(level) ||',
+    replace: 'choosesOwners && (!isRead(opcode) && isLevelOne(arguments[1].level) ||',
     description: 'two owners give one version to two values',
   },
   'clear-overtaken': {

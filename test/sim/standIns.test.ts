@@ -3,7 +3,13 @@ import { afterEach, expect, it } from 'vitest';
 import { seededRandom } from '../../src/base/random.js';
 import { requestFrame } from '../../src/protocol/request.js';
 import { STATUS } from '../../src/protocol/status.js';
-import { FLAG_VERSION, OP_SET, OP_WATCH_TOPOLOGY } from '../../src/protocol/wire.js';
+import {
+  FLAG_VERSION,
+  LEVEL_QUORUM,
+  OP_GET,
+  OP_SET,
+  OP_WATCH_TOPOLOGY,
+} from '../../src/protocol/wire.js';
 import { decodeResponses } from '../e2e/support/rawSocket.js';
 import { QueueWorkload } from '../support/queue/queueWorkload.js';
 import type { Command } from '../support/queue/transactions.js';
@@ -87,3 +93,29 @@ it('a thawed node serves no old copy while it takes its restarted peers for gone
   expect(replies).toContain('new');
   expect(replies).not.toContain('old');
 });
+
+it.each(['master', 'third'] as const)(
+  'two nodes that start together serve nothing that the %s owner has replaced meanwhile',
+  async (role) => {
+    const rig = await start();
+    const { world, cluster, resultOf, call } = rig;
+    const survivor = rig[role];
+    const away = [rig.master, rig.second, rig.third].filter((id) => id !== survivor);
+    await resultOf((done) => Promise.all(away.map((id) => cluster.stop(id, 'SIGTERM'))).then(done));
+    await cluster.sleep(5_000);
+    expect(await call(survivor, 'SET', KEY, 'new')).toBe('OK');
+    for (const id of away) await cluster.start(id);
+    const replies: RespValue[] = [];
+    const read = requestFrame({ id: 1, opcode: OP_GET, key: KEY, level: LEVEL_QUORUM });
+    for (const via of away) {
+      cluster.call(via, CACHE, [['GET', KEY]], (reply) => replies.push(reply));
+      const routing = cluster.node(via).connect((responses) => {
+        for (const { id, hasValue, body } of decodeResponses(responses))
+          if (id === 1 && hasValue) replies.push(`${Buffer.from(body)}`);
+      }, true);
+      for (const frame of [WATCH, read]) world.host(via).timers.soon(() => routing.receive(frame));
+    }
+    await cluster.sleep(5_000);
+    expect(replies).toEqual(Array(4).fill('new'));
+  },
+);

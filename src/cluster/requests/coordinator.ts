@@ -404,8 +404,8 @@ export class Coordinator implements Stage {
   }
 
   /** Whether a request needs the master, whichever owner its client has chosen. */
-  #overridesChoice({ choosesOwners }: Session, { opcode, level }: RequestReader): boolean {
-    return choosesOwners && (!isRead(opcode) || (isLevelOne(level) && !hasSteadyRoles(this.#deps)));
+  #overridesChoice({ choosesOwners }: Session, { opcode }: RequestReader): boolean {
+    return choosesOwners && (!isRead(opcode) || !hasSteadyRoles(this.#deps));
   }
 
   /** Without FOR_MASTER, a peer's READ_CALL is for the copy in its zone. */

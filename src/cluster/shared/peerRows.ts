@@ -50,6 +50,8 @@ const COPYING = 28;
 const MISSED_WRITES = 29;
 const EXECUTORS = 30;
 const BUSY = 31;
+/** Is stored with a peer's flags, to tell a healthy peer from one that has reported none. */
+const HAS_REPORTED = 1 << 30;
 /** Placeholder for an unknown run id. */
 export const NO_RUN_ID = '0'.repeat(16);
 /** The repaired generation until the first repair from the peer's current run. */
@@ -225,7 +227,16 @@ export class PeerRows {
     return row !== undefined && this.isConnected(row) && !hasReadOnlyFlag(this.#flagsOf(id));
   }
 
+  /** Whether a peer has reported its state to this run of the node. */
+  hasReported(id: string): boolean {
+    return this.#stateOf(id) !== 0;
+  }
+
   #flagsOf(id: string): number {
+    return this.#stateOf(id) & ~HAS_REPORTED;
+  }
+
+  #stateOf(id: string): number {
     const row = this.rowOf(id);
     return row === undefined ? 0 : Atomics.load(this.#words, this.#at(row) + FLAGS);
   }
@@ -234,7 +245,8 @@ export class PeerRows {
   setFlags(id: string, flags: number): void {
     const row = this.rowOf(id);
     if (row === undefined) return;
-    if (Atomics.exchange(this.#words, this.#at(row) + FLAGS, flags) !== flags)
+    const state = flags | HAS_REPORTED;
+    if (Atomics.exchange(this.#words, this.#at(row) + FLAGS, state) !== state)
       this.invalidateRoutes();
   }
 

@@ -105,6 +105,16 @@ export class ReplicationProgress {
     return id === self ? this.replicaState.isReadOnly : this.peers.isReadOnly(id);
   }
 
+  /**
+   * Whether member `id` may have missed writes. A node that has just started knows nothing of a
+   * peer until that has reported, and the peer may have started with it.
+   */
+  mayBeStale(id: string, self: string): boolean {
+    const { peers, replicaState } = this;
+    if (id === self || !peers.hasReported(id)) return replicaState.mayBeStale;
+    return peers.isCatchingUp(id);
+  }
+
   /** A number that changes with the state flags of any replica, the lease and `isSkewExceeded`. */
   get routingState(): number {
     const peerChanges = this.peers.routeChanges & 0xfffff;

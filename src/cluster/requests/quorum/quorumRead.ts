@@ -198,8 +198,7 @@ class QuorumRead {
   #trusted(): ReplicaResponse[] {
     const { view, progress } = this.#deps;
     const mayBeStale = (id: string): boolean =>
-      !view.isInSync(id) ||
-      (id === view.self ? progress.replicaState.mayBeStale : progress.peers.isCatchingUp(id));
+      !view.isInSync(id) || progress.mayBeStale(id, view.self);
     return this.#replicas.filter(
       ({ id, version, tombstone }) =>
         version === undefined || tombstone || !mayBeStale(id) || !this.#mayHaveEvicted(version),

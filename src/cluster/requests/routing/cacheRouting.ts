@@ -143,9 +143,7 @@ export function routeMultiMaster(deps: MultiMasterDeps, request: MultiMasterRequ
 
 /** Whether a member is not known to have missed writes. */
 function isCurrent({ view, progress }: MultiMasterDeps, id: string): boolean {
-  const mayBeStale =
-    id === view.self ? progress.replicaState.mayBeStale : progress.peers.isCatchingUp(id);
-  return !mayBeStale && view.isInSync(id);
+  return !progress.mayBeStale(id, view.self) && view.isInSync(id);
 }
 
 /** The owner to which `routeMultiMaster` sends a plain read, if any is reachable. */

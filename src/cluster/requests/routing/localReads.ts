@@ -90,9 +90,9 @@ export class LocalReads {
     // After a freeze, the lease has ended before the main thread notices the pause.
     const mayBeBehind =
       id === view.self
-        ? replicaState.mayBeStale || !replicaState.isLeaseValid || progress.clocks.isSkewExceeded
-        : progress.peers.isCatchingUp(id) || !view.isAlive(id) || view.isStopping(id);
-    return !mayBeBehind && view.isInSync(id);
+        ? !replicaState.isLeaseValid || progress.clocks.isSkewExceeded
+        : !view.isAlive(id) || view.isStopping(id);
+    return !mayBeBehind && !progress.mayBeStale(id, view.self) && view.isInSync(id);
   }
 
   #copyOf(owners: readonly Member[]): Copy | null {
