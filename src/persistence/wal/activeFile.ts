@@ -3,9 +3,10 @@
  * lock may append to the file: the log thread, or a thread that is about to answer its own writes
  * (`appender.ts`). All other fields are read and written under the lock.
  *
- *   0 lock i32 | 4 wanted i32 | 8 the `TERMS`, f64 each | then the file's `SharedLogFile`
+ *   0 lock i32 | 4 wanted i32 | 8 the `TERMS`, f64 each | `SharedLogFile` | `LoggedPositions`
  */
 import { SHARED_FILE_BYTES, SharedLogFile } from '../format/sharedLogFile.js';
+import { LOGGED_POSITIONS_BYTES, LoggedPositions } from './positionLog.js';
 
 const LOCK = 0;
 const WANTED = 1;
@@ -27,12 +28,14 @@ type Term = (typeof TERMS)[number];
 
 const TERMS_AT = 8;
 const FILE_AT = TERMS_AT + 8 * TERMS.length;
+const POSITIONS_AT = FILE_AT + SHARED_FILE_BYTES;
 const INDEX = Object.fromEntries(TERMS.map((name, at) => [name, at])) as Record<Term, number>;
 
-export const ACTIVE_FILE_BYTES = FILE_AT + SHARED_FILE_BYTES;
+export const ACTIVE_FILE_BYTES = POSITIONS_AT + LOGGED_POSITIONS_BYTES;
 
 export class ActiveFile {
   readonly file: SharedLogFile;
+  readonly positions: LoggedPositions;
   readonly #words: Int32Array<SharedArrayBuffer>;
   readonly #terms: Float64Array<SharedArrayBuffer>;
 
@@ -40,6 +43,8 @@ export class ActiveFile {
     this.#words = new Int32Array(buffer, at, 2);
     this.#terms = new Float64Array(buffer, at + TERMS_AT, TERMS.length);
     this.file = new SharedLogFile(buffer, at + FILE_AT);
+    const logged = Buffer.from(buffer, at + POSITIONS_AT, LOGGED_POSITIONS_BYTES);
+    this.positions = new LoggedPositions(logged);
   }
 
   get(name: Term): number {

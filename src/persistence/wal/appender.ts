@@ -5,7 +5,7 @@
  * It does so only where `write` is known to be a copy into the page cache. It leaves the commit to
  * the log thread during a sync, for which a file system may make writers wait, and after a slow or
  * failed write. The log thread also makes the commits that are large, that end a file, or that
- * have positions or locations to record.
+ * have locations to record.
  */
 import type { Clock } from '../../base/clock.js';
 import { invariant } from '../../base/invariant.js';
@@ -48,7 +48,7 @@ export class Appender {
   constructor(deps: AppenderDeps) {
     this.#deps = deps;
     this.#feeds = deps.store.openAllFeeds();
-    this.#commit = new FeedCommit(this.#feeds, deps.walState.activeFile);
+    this.#commit = new FeedCommit(this.#feeds, deps.walState.activeFile, deps.positions);
   }
 
   /** Writes the published records of all threads, if it can do so without waiting. */
@@ -58,6 +58,7 @@ export class Appender {
     if (walState.activeFile.get('limit') === 0) return 'declined';
     if (!walState.activeFile.tryLock(lane)) return 'locked';
     const result = this.#append() ? 'written' : 'declined';
+    this.#commit.positions?.putBack();
     walState.unlock();
     return result;
   }
@@ -91,11 +92,10 @@ export class Appender {
   }
 
   #mayWrite(file: LogFile): boolean {
-    const { walState, store, positions } = this.#deps;
+    const { walState, store } = this.#deps;
     const active = walState.activeFile;
     if (store.durableDatabases !== active.get('durableDatabases')) return false;
-    if (positions?.needsRecord(this.#commit.changes !== active.get('changes'))) return false;
-    let bytes = 0;
+    let bytes = this.#commit.positions?.recordBytes ?? 0;
     for (const feed of this.#feeds) bytes += feed.pendingBytes;
     return bytes <= MAX_COMMIT_BYTES && file.length + bytes <= active.get('limit');
   }
@@ -108,8 +108,7 @@ export class Appender {
       while (copySpan(feed, file)) walState.add('bytes', feed.spanBytes);
       feed.release();
     }
-    file.endBatch();
-    this.#commit.keepCut();
+    this.#commit.end(file);
   }
 }
 

@@ -4,6 +4,8 @@ import type { FeedReader } from '../../store/feedReader.js';
 import { copyShared } from '../../store/sharedMemoryCopy.js';
 import type { LogFile } from '../format/logFile.js';
 import type { ActiveFile } from './activeFile.js';
+import { PositionLog } from './positionLog.js';
+import type { PositionTable } from './positionTable.js';
 
 /** About as long as a running thread takes to store a transaction. */
 const ATTEMPTS = 100;
@@ -13,17 +15,20 @@ export class FeedCommit {
   isComplete = true;
   /** The `changeSequence` at the marks, if they are a cut. */
   changes: number | undefined;
+  /** Absent on a node that can never have peers. */
+  readonly positions: PositionLog | undefined;
   #commits = 0;
   readonly #feeds: readonly FeedReader[];
   readonly #active: ActiveFile;
 
-  constructor(feeds: readonly FeedReader[], active: ActiveFile) {
+  constructor(feeds: readonly FeedReader[], active: ActiveFile, table: PositionTable | undefined) {
     this.#feeds = feeds;
     this.#active = active;
+    this.positions = table && new PositionLog(table, active.positions);
   }
 
-  /** Marks the records that no thread has logged yet. See `takeCut` for `read`. */
-  mark(read?: (sequence: number) => void): void {
+  /** Marks the records that no thread has logged yet, and reads the positions at those marks. */
+  mark(): void {
     const feeds = this.#feeds;
     let isPublished = true;
     for (const feed of feeds) {
@@ -34,7 +39,7 @@ export class FeedCommit {
     for (let attempt = 0; attempt < ATTEMPTS; attempt++) {
       const commits = commitSequence(feeds);
       if (commits === undefined) continue;
-      const changes = takeCut(feeds, read);
+      const changes = takeCut(feeds, this.positions?.capture);
       if (commitSequence(feeds) !== commits) continue;
       this.changes = changes;
       this.#commits = commits;
@@ -49,9 +54,12 @@ export class FeedCommit {
     return this.changes !== active.get('changes') || this.#commits !== active.get('commits');
   }
 
-  /** Notes that the file has, or will have, the marked records up to their cut. */
-  keepCut(): void {
+  /** Follows the marked records. If they end at a cut, adds its positions and ends the batch. */
+  end(file: LogFile): void {
     if (this.changes === undefined) return;
+    const positions = this.positions?.takeRecord();
+    if (positions !== undefined) file.add(positions);
+    file.endBatch();
     this.#active.set('changes', this.changes);
     this.#active.set('commits', this.#commits);
   }

@@ -30,6 +30,9 @@ const ROWS_AT = HORIZON_AT + 8;
 const HORIZON_STEP_MS = 60_000;
 const PARTITION_BYTES = 4;
 const LISTED_BYTES = PARTITION_BYTES + ROW_BYTES;
+const IS_USED_AT = ROWS_AT;
+const TABLE_AT = IS_USED_AT + 4;
+export const LOGGED_POSITIONS_BYTES = TABLE_AT + SLOTS * ROW_BYTES;
 const NO_KEY = new Uint8Array(0);
 
 const isZero = (bytes: Uint8Array): boolean => bytes.every((byte) => byte === 0);
@@ -37,10 +40,21 @@ const isZero = (bytes: Uint8Array): boolean => bytes.every((byte) => byte === 0)
 const recordOf = (value: Uint8Array): Uint8Array =>
   encodeRecord({ kind: 'positions', encoding: 0, version: 0n, expiryMs: 0, key: NO_KEY, value });
 
-/** The table as of a point in the log: the sum of the records up to there. */
+/**
+ * The table as of a point in the log: the sum of the records up to there.
+ *
+ *   memory   0 the start of the last record's value | 28 whether there is one u8 | 32 all rows
+ */
 export class LoggedPositions {
-  readonly #head = Buffer.alloc(ROWS_AT);
-  #rows: Buffer | undefined;
+  readonly #memory: Buffer;
+  readonly #head: Buffer;
+  readonly #rows: Buffer;
+
+  constructor(memory: Buffer = Buffer.alloc(LOGGED_POSITIONS_BYTES)) {
+    this.#memory = memory;
+    this.#head = memory.subarray(0, ROWS_AT);
+    this.#rows = memory.subarray(TABLE_AT);
+  }
 
   /** Whether a record's value says nothing new. */
   has(value: Buffer): boolean {
@@ -57,11 +71,11 @@ export class LoggedPositions {
   }
 
   get isEmpty(): boolean {
-    return this.#rows === undefined;
+    return this.#memory[IS_USED_AT] === 0;
   }
 
   add(value: Buffer): void {
-    this.#rows ??= Buffer.alloc(SLOTS * ROW_BYTES);
+    this.#memory[IS_USED_AT] = 1;
     value.copy(this.#head, 0, 0, ROWS_AT);
     for (let at = ROWS_AT; at + LISTED_BYTES <= value.length; at += LISTED_BYTES) {
       const rowAt = value.readUInt32LE(at) * ROW_BYTES;
@@ -70,7 +84,7 @@ export class LoggedPositions {
   }
 
   *#filledRows(): Generator<[partition: number, row: Buffer]> {
-    for (let partition = 0; this.#rows !== undefined && partition < SLOTS; partition++) {
+    for (let partition = 0; !this.isEmpty && partition < SLOTS; partition++) {
       const at = partition * ROW_BYTES;
       if (this.#rows.readDoubleLE(at) !== 0)
         yield [partition, this.#rows.subarray(at, at + ROW_BYTES)];
@@ -102,20 +116,24 @@ export class LoggedPositions {
   }
 }
 
-/** Makes the records, on the log thread. */
+/** Makes the records. Each thread that commits has one, and they all share `logged`. */
 export class PositionLog {
   readonly #table: PositionTable;
   readonly #scheme: Buffer;
-  readonly #logged = new LoggedPositions();
+  readonly #logged: LoggedPositions;
   /** The partitions whose rows have changed since the last record. */
   readonly #changed = new Set<number>();
   /** The value of the next record, as of the last `capture`. */
   #value: Buffer | undefined;
 
-  /** The table must be at rest. */
-  constructor(table: PositionTable) {
+  constructor(table: PositionTable, logged = new LoggedPositions()) {
     this.#table = table;
     this.#scheme = table.scheme;
+    this.#logged = logged;
+  }
+
+  /** Takes in the positions with which the node starts. The table must be at rest. */
+  start(): void {
     this.capture(0);
     this.takeRecord();
   }
@@ -149,6 +167,19 @@ export class PositionLog {
     this.#changed.clear();
     this.#logged.add(value);
     return recordOf(value);
+  }
+
+  /** About the size of the record that `takeRecord` would return. */
+  get recordBytes(): number {
+    return this.#value?.length ?? 0;
+  }
+
+  /** Leaves the rows that were captured but not recorded to the next commit, of any thread. */
+  putBack(): void {
+    this.#value = undefined;
+    if (this.#changed.size === 0) return;
+    for (const partition of this.#changed) this.#table.markChanged(partition);
+    this.#changed.clear();
   }
 
   /** See `LoggedPositions.snapshot`. It is as of the last record. */

@@ -1,6 +1,6 @@
 /**
  * Where a node's copy of each durable partition stands in that partition's history. The threads
- * share the table, and the log thread saves its changes with the keys (`positionLog.ts`).
+ * share the table, and the data log saves its changes with the keys (`positionLog.ts`).
  * docs/internals/cluster.md#positions has the protocol.
  *
  *   memory    0 index of the last replicated cut u64 | 8 expiry horizon u64 | 16 cluster id u64
@@ -134,16 +134,16 @@ export class PositionTable {
 
   set(partition: number, position: Position): void {
     writePosition(this.#bytes, rowAt(partition), position);
-    this.#markChanged(partition);
+    this.markChanged(partition);
   }
 
   /** A master's keys may be ahead of its row. Set this before its first write. */
   setMaster(partition: number, isMaster: boolean): void {
     this.#bytes[rowAt(partition) + POSITION_BYTES] = Number(isMaster);
-    this.#markChanged(partition);
+    this.markChanged(partition);
   }
 
-  #markChanged(partition: number): void {
+  markChanged(partition: number): void {
     Atomics.or(this.#changed, partition >>> 5, 1 << (partition & 31));
   }
 
@@ -179,15 +179,6 @@ export class PositionTable {
       for (let bits = Atomics.exchange(changed, word, 0); bits !== 0; bits &= bits - 1)
         partitions.add(32 * word + 31 - Math.clz32(bits & -bits));
     }
-  }
-
-  /** Whether a commit may need a record of positions, which only the log thread can make. */
-  needsRecord(hasDurableChanges: boolean): boolean {
-    if (hasDurableChanges && this.scheme.some((byte) => byte !== 0)) return true;
-    const changed = this.#changed;
-    let bits = 0;
-    for (let word = 0; word < changed.length; word++) bits |= changed[word] as number;
-    return bits !== 0;
   }
 
   copyRow(partition: number, target: Uint8Array, at: number): void {

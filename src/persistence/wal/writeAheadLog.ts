@@ -42,7 +42,6 @@ import { SLOW_WRITE_MS } from './appender.js';
 import { reserveBytes } from './diskReserve.js';
 import { copySpan, FeedCommit } from './feedCommit.js';
 import { applyManifestEdit, type ManifestEdit } from './manifestEdit.js';
-import { PositionLog } from './positionLog.js';
 import type { PositionTable } from './positionTable.js';
 import { RotationOverlap } from './rotationOverlap.js';
 import {
@@ -103,7 +102,6 @@ const outOfSpaceError = (reason: string) => Object.assign(new Error(reason), { c
 
 export class WalWriter {
   readonly #deps: WalWriterDeps;
-  readonly #positions: PositionLog | undefined;
   #manifest: Manifest;
   /** Missing if the log is abandoned from the start. An abandoned log never uses it. */
   #file!: LogFile;
@@ -132,8 +130,8 @@ export class WalWriter {
   constructor(deps: WalWriterDeps, manifest: Manifest) {
     this.#deps = deps;
     this.#manifest = manifest;
-    this.#positions = deps.positions && new PositionLog(deps.positions);
-    this.#marks = new FeedCommit(deps.feeds, deps.walState.activeFile);
+    this.#marks = new FeedCommit(deps.feeds, deps.walState.activeFile, deps.positions);
+    this.#marks.positions?.start();
     this.#finishedBytes = deps.existingBytes;
     try {
       if (deps.isOutOfSpace) throw outOfSpaceError('no space is left to open the log');
@@ -202,7 +200,7 @@ export class WalWriter {
     const preallocLimit = walState.fsync === 'always' ? fileBytes : 0;
     const file = LogFile.create(device, folder, header, preallocLimit);
     this.allocateFileNumber();
-    const snapshot = this.#positions?.snapshot();
+    const snapshot = this.#marks.positions?.snapshot();
     if (snapshot !== undefined) file.add(snapshot);
     this.#snapshotBytes = snapshot?.length ?? 0;
     return file;
@@ -239,6 +237,7 @@ export class WalWriter {
     try {
       return work();
     } finally {
+      this.#marks.positions?.putBack();
       this.#file?.suspend();
       this.#updateCounters();
       if (clock.monotonicMs() - startMs <= SLOW_WRITE_MS) this.#admitAppenders();
@@ -293,7 +292,7 @@ export class WalWriter {
     const commit = walState.beginCommit();
     walState.add('commits', 1);
     const marks = this.#marks;
-    marks.mark(this.#positions?.capture);
+    marks.mark();
     if (marks.needsBatch) this.#file.beginBatch();
     const fileBytes = this.#file.length - this.#snapshotBytes + this.publishedBytes();
     const isFull = fileBytes >= this.#deps.fileBytes;
@@ -305,20 +304,13 @@ export class WalWriter {
     this.#overlap = shouldRotate && marks.isComplete ? RotationOverlap.capture(feeds) : undefined;
     let drainedBytes = 0;
     for (const feed of feeds) drainedBytes += this.#drain(feed);
-    if (marks.changes !== undefined) this.#endBatch();
-    marks.keepCut();
+    marks.end(this.#file);
     this.#flush();
     invariant(this.#file.pendingBytes === 0, 'a commit writes all that it has drained');
     walState.markWritten(walState.activeFile.get('changes'), marks.isComplete ? commit : undefined);
     if (this.#overlap !== undefined) this.#rotate();
     else this.#syncIfDue(syncsLater, isFull);
     return drainedBytes;
-  }
-
-  #endBatch(): void {
-    const positions = this.#positions?.takeRecord();
-    if (positions !== undefined) this.#file.add(positions);
-    this.#file.endBatch();
   }
 
   /** Completes the flush or rotation that a full disk interrupted. */

@@ -109,6 +109,8 @@ export class Durability implements Stage {
     this.#ownFeeds = deps.store.openFeeds(deps.lane.index);
     this.#commitSoon = coalesceBurst(deps, () => {
       if (this.#unwrittenChanges() !== undefined) deps.commit();
+      if (this.#watching) this.release();
+      else this.#watch();
     });
   }
 
@@ -190,17 +192,17 @@ export class Durability implements Stage {
   }
 
   #beginWait({ syncSequence, changeSequence }: Wait): void {
-    if (changeSequence !== undefined) this.#commitSoon();
     if (syncSequence !== undefined && this.#wokenFor !== syncSequence) {
       this.#wokenFor = syncSequence;
       this.#deps.walState.requestSync();
     }
-    if (this.#watching) return;
-    this.#watching = true;
-    this.#watch();
+    // This thread mostly makes that commit itself, and then has nothing to watch for.
+    if (changeSequence !== undefined) this.#commitSoon();
+    else if (!this.#watching) this.#watch();
   }
 
   #watch(): void {
+    this.#watching = true;
     const { walState } = this.#deps;
     const { progress } = walState;
     this.release();

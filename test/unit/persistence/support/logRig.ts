@@ -11,6 +11,7 @@ import { readManifest, replaceManifest } from '../../../../src/persistence/forma
 import { scanBlocks } from '../../../../src/persistence/format/verify.js';
 import { Replayer } from '../../../../src/persistence/recovery/replayer.js';
 import type { Locator } from '../../../../src/persistence/tier/locator.js';
+import type { PositionTable } from '../../../../src/persistence/wal/positionTable.js';
 import { WalState } from '../../../../src/persistence/wal/walState.js';
 import { type WalEvent, WalWriter } from '../../../../src/persistence/wal/writeAheadLog.js';
 import type { FeedReader } from '../../../../src/store/feedReader.js';
@@ -28,6 +29,7 @@ export interface LogRigOptions {
   readonly memoryBytes?: number;
   readonly maxValueBytes?: number;
   readonly locator?: Locator;
+  readonly positions?: PositionTable;
   /** Reuses an existing store. */
   readonly rig?: Rig;
 }
@@ -66,6 +68,7 @@ export class LogRig {
         folder: this.folder,
         feeds: this.feeds,
         walState: this.walState,
+        positions: options.positions,
         onDiskFull: options.onDiskFull,
         fileBytes: options.fileBytes ?? 1 << 30,
         existingBytes: 0,

@@ -10,7 +10,10 @@ import {
 import { DataKeys, NO_KEYS } from '../../../../src/persistence/disk/encryption.js';
 import { readManifest } from '../../../../src/persistence/format/manifest.js';
 import { verifyFile } from '../../../../src/persistence/format/verify.js';
+import { openLockedFolder } from '../../../../src/persistence/recovery/open.js';
+import { readPositions } from '../../../../src/persistence/recovery/positions.js';
 import { Appender, SLOW_WRITE_MS } from '../../../../src/persistence/wal/appender.js';
+import { PositionTable, UNKNOWN } from '../../../../src/persistence/wal/positionTable.js';
 import { replayLine, seed } from '../../../support/seed.js';
 import { upTo } from '../../../support/stores.js';
 import { LogRig, type LogRigOptions, replay } from '../support/logRig.js';
@@ -24,7 +27,7 @@ function open(options: LogRigOptions = {}, write?: (file: FileSink) => FileSink[
     return { ...file, write: write?.(file) ?? file.write };
   };
   const keys = options.device?.keys ?? NO_KEYS;
-  const deps = { ...log, store: log.rig.store, keys, positions: undefined, fileOf };
+  const deps = { ...log, store: log.rig.store, keys, positions: options.positions, fileOf };
   log.writer.commit();
   return { log, appenders: upTo(2).map((lane) => new Appender({ ...deps, lane })) };
 }
@@ -35,8 +38,10 @@ test.each([
 ])('%s files are whole, whichever thread writes or fails', async (_, keys) => {
   const random = seededRandom(seed);
   const device = encryptedDevice(keys);
+  const positions = new PositionTable();
+  positions.cluster = '0123456789abcdef';
   const { log, appenders } = open(
-    { device, fileBytes: 256 * KIB },
+    { device, fileBytes: 256 * KIB, positions },
     (file) => (bytes, at, length, offset) => {
       if (random.below(20) === 0) throw Object.assign(new Error('full'), { code: 'ENOSPC' });
       return file.write(
@@ -51,6 +56,7 @@ test.each([
   for (const n of upTo(600)) {
     const lane = random.below(2);
     log.rigs[lane]?.set(`k${random.below(50)}`, `${n}`.padEnd(random.below(10) === 0 ? 20_000 : 9));
+    positions.set(random.below(400), { ...UNKNOWN, term: 1 + n });
     if (random.below(2) === 0) results.add(appenders[lane]?.append());
     if (random.below(6) === 0) log.writer.commit(true);
     if (random.below(4) === 0) await log.writer.syncing;
@@ -64,6 +70,11 @@ test.each([
   expect(reports.at(-1)?.footer.encode()).toEqual(files.at(-1)?.footer?.encode());
   const replayed = replay(log.folder, log.rig.nowMs, device);
   for (const n of upTo(50)) expect(replayed.get(`k${n}`)).toBe(log.rig.get(`k${n}`));
+  const loaded = new PositionTable();
+  const opened = openLockedFolder({ device, random }, log.folder);
+  readPositions(device, { ...opened, folder: log.folder }).restore(loaded, (it) => it);
+  const rowsOf = (table: PositionTable) => upTo(400).map((partition) => table.get(partition));
+  expect(rowsOf(loaded), replayLine(FILE)).toEqual(rowsOf(positions));
 });
 
 test('one commit writes the records of all threads', () => {
