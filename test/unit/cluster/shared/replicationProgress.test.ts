@@ -26,6 +26,15 @@ describe('ReplicationProgress', () => {
     expect(theirs.peers.rowOf('node-255')).toBe(255);
   });
 
+  test('lets a node that has just started trust a peer only once that has reported', () => {
+    const progress = ReplicationProgress.create(1);
+    progress.peers.allocateRow('b');
+    progress.replicaState.setCatchingUp(true);
+    expect(progress.mayBeStale('b', 'a')).toBe(true);
+    progress.peers.setFlags('b', 0);
+    expect([progress.mayBeStale('a', 'a'), progress.mayBeStale('b', 'a')]).toEqual([true, false]);
+  });
+
   test('shares positions and generations across threads, with wraparound', () => {
     const mine = ReplicationProgress.create(3);
     const theirs = new ReplicationProgress(mine.buffer);
