@@ -37,6 +37,7 @@ import { STATUS } from '../../../protocol/status.js';
 import { readText } from '../../../protocol/text.js';
 import { FLAG_VERSION, OP_CHECK_REPLICA, RESPONSE_VERSION } from '../../../protocol/wire.js';
 import type { Member } from '../../../topology/topology.js';
+import { ACK_DELAY_MS } from '../../replication/ackCollector.js';
 import type { NodeContext } from '../../replication/nodeContext.js';
 import { ProgressPoller } from '../../replication/progressPoller.js';
 import {
@@ -253,16 +254,27 @@ export class Delivery implements Service {
     }
   }
 
-  /** Starts a round, and calls back once `isDecided` holds or the time is up. */
+  /**
+   * Starts a round, and calls back once `isDecided` holds or the time is up. To end a round at
+   * once, the main thread sends all unconfirmed writes again. A long wait only has it look for the
+   * confirmations, as often as peers send them.
+   */
   #awaitRound(isDecided: () => boolean, waitMs: number, done: () => void): void {
     const { clock, progress } = this.#deps;
     const deadlineMs = clock.monotonicMs() + waitMs;
+    const isUrgent = waitMs < ALL_ROUNDS_WAIT_MS;
+    let lookAtMs = isUrgent ? deadlineMs : 0;
     const hasEnded = (): boolean => {
-      if (!isDecided() && clock.monotonicMs() < deadlineMs) return false;
-      done();
-      return true;
+      const nowMs = clock.monotonicMs();
+      const isOver = isDecided() || nowMs >= deadlineMs;
+      if (isOver) done();
+      else if (nowMs >= lookAtMs) {
+        lookAtMs = nowMs + ACK_DELAY_MS;
+        progress.wakeups.requestRelease();
+      }
+      return isOver;
     };
-    progress.wakeups.wakeReplicator();
+    if (isUrgent) progress.wakeups.wakeReplicator();
     if (hasEnded()) return;
     this.#waits.push(hasEnded);
     this.#poller.start();
