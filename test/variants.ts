@@ -41,7 +41,7 @@ export const VARIANT_FILES: Readonly<Record<string, string>> = {
   'e2e/cluster/lostMajority': 'sim/rollout',
   'e2e/replication/missedClear': 'sim/missedClear',
   'e2e/replication/readYourWrites': 'sim/readYourWrites',
-  'e2e/replication/strategies': 'sim/failover',
+  'e2e/replication/strategies': 'sim/masterFailover',
   'e2e/durable/salvagedOwners': 'sim/durableSalvage',
   'e2e/replication/staleReplica': 'sim/tombstoneGrace',
   'e2e/cluster/topology': 'sim/consensus',

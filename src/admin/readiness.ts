@@ -90,10 +90,7 @@ function clockSkewMessage({ skewMs, maxSkewMs }: ClockState): string {
   return `the clock is ${offset}, which exceeds max-skew (${maxSkewMs} ms); writes are rejected`;
 }
 
-/**
- * Why this node must reject merges, if it must. A merge is not forwarded to the key's primary, and
- * writes that only a demoted node has are rolled back when it rejoins.
- */
+/** Why this node must reject merges, if it must. */
 export function mergeRejectionReason(
   progress: ReplicationProgress | undefined,
   cluster: ClusterView,
@@ -101,11 +98,7 @@ export function mergeRejectionReason(
   // Standalone node.
   if (progress === undefined) return undefined;
   if (cluster.topology === undefined) return 'this node has not joined a cluster yet';
-  if (progress.clocks.isSkewExceeded) return clockSkewMessage(progress.clocks);
-  const mayBeDemoted = cluster.mayHaveDiverged || (cluster.hasPrimaries && cluster.isInMinority);
-  return mayBeDemoted
-    ? 'this node may no longer be a primary; merge into an in-sync node'
-    : undefined;
+  return progress.clocks.isSkewExceeded ? clockSkewMessage(progress.clocks) : undefined;
 }
 
 /**
@@ -124,7 +117,7 @@ export function recoveryReason(
     return 'this node has been removed from its cluster';
   if (isReceiving(cluster)) return RECEIVING_REASON;
   const { isRecovering, awaitsFirstRepair, isStarting } = progress.replicaState;
-  if (!isRecovering && (cluster.hasPrimaries || !awaitsFirstRepair)) return undefined;
+  if (!isRecovering && !awaitsFirstRepair) return undefined;
   const owners = cluster.topology?.target.members.filter(({ weight }) => weight > 0) ?? [];
   // A peer that gossip has not found yet may also have more data.
   const mayHaveMore = (id: string): boolean => {

@@ -243,7 +243,7 @@ function createController(
 
 function createMasters(context: Context, { links, controller, data }: Base) {
   const { config, view, store } = context;
-  const { operations, recoveryGate, catchUpGate } = data.repairs;
+  const { recoveryGate, catchUpGate } = data.repairs;
   const lease: MasterLease = new MasterLease({
     ...context,
     links,
@@ -266,8 +266,6 @@ function createMasters(context: Context, { links, controller, data }: Base) {
     lease,
     handover,
     catchUpGate,
-    operations,
-    minThreadVersion: context.topologyVersion,
     mayBeMissingWritesFrom: (id) => recoveryGate.needsRepairFrom(id),
     hasDurableWrites: () => data.durable?.hasCaughtUp() ?? true,
     propose: (change) => controller.metadata.propose(change),

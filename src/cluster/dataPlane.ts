@@ -131,7 +131,6 @@ export class DataPlane {
     this.cleanup = new Cleanup({
       ...deps,
       client,
-      replicate: ({ id }, request) => this.replicator.replicate(id, request),
       beforePass: () => this.durable?.voidUnownedPositions() ?? true,
     });
     this.notifier = new ReadNotifier({

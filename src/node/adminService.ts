@@ -340,7 +340,7 @@ export class AdminService {
       requestsPerSecond: latest?.requests,
       cpuPercent: latest?.cpu_percent,
       lags: data?.replicator.lags().map(({ id, ageMs }) => ({ id, ageMs })),
-      recovering: clocks && cluster && isBehind(clocks.replicaState, cluster.view),
+      recovering: clocks && cluster && isBehind(clocks.replicaState),
       catchUp: data?.repairs.operations.progress.of('catchUp'),
       migration: data?.repairs.operations.progress.of('migration'),
       durableIssue: data?.durable?.status().issue,

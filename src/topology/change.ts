@@ -222,7 +222,7 @@ export function ownershipKey(layout: Layout): string {
   return JSON.stringify([owners, copiesOf(layout), splits, unsharded]);
 }
 
-/** Under multi-master a demoted member still replicates, so its writes need no new epoch. */
+/** Under multi-master a demoted member still takes writes, so a demotion begins no new epoch. */
 function ownerOrderKey({ members }: Layout, { strategy }: Topology): string {
   return JSON.stringify(members.map(({ id, demoted }) => [id, demoted && hasPrimaries(strategy)]));
 }

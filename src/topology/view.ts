@@ -307,11 +307,6 @@ export class ClusterView {
     return this.#topology !== undefined && !this.isInSync(this.#self);
   }
 
-  /** With primaries, a demoted node may hold divergent writes, and must not replicate them. */
-  get mayHaveDiverged(): boolean {
-    return this.hasPrimaries && this.isDemoted;
-  }
-
   /** Whether this node has been confirmed in sync since it started, or entered its cluster. */
   get hasRejoined(): boolean {
     return this.#hasRejoined;
@@ -334,9 +329,12 @@ export class ClusterView {
     return this.memberOf(id)?.demoted === false;
   }
 
-  /** Whether this node may copy a member's data to repair its own. */
-  canRepairFrom(id: string): boolean {
-    return !this.hasPrimaries || (!this.isDemoted && this.isInSync(id));
+  /**
+   * Whether a member's copy may serve reads, and counts towards a consistency level. Some
+   * strategies exclude a demoted member, because it may lack acknowledged writes.
+   */
+  countsCopyOf(id: string): boolean {
+    return this.#rules.reads === 'anyOwner' || this.isInSync(id);
   }
 
   /** The members of either layout that are not demoted. */

@@ -115,7 +115,7 @@ describe.each(['multi-master', 'primary-replica'])('%s', (strategy) => {
         for (let n = 0; n < MISSED_KEYS; n++)
           expect(fixture.nodesWith(`${absence} ${n}`)).toEqual(cluster.members);
         expect(fixture.total('trees'), absence).toBe(trees);
-        // Each of the six pairs may look at a missed key, and again for its usage or a rollback.
+        // Each of the six pairs may look at a missed key, and again for its usage.
         expect(fixture.total('examinedKeys') - examined, absence).toBeLessThanOrEqual(
           12 * MISSED_KEYS,
         );

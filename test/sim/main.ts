@@ -4,9 +4,9 @@
  *
  *   --seed S         the first seed (default: 1, or the planted bug's starting seed)
  *   --seeds N        number of consecutive seeds (default: 1)
- *   --scenario NAME  membership, consensus, rebalance, replication, failover, stale, combined,
- *                    bootstrap, edits, siblings, relay, handover, crash, queue, damage, full, raft,
- *                    strong, strong-cases or operator (default: replication, or the planted bug's)
+ *   --scenario NAME  membership, consensus, rebalance, replication, stale, combined, bootstrap,
+ *                    edits, siblings, relay, handover, crash, queue, damage, full, raft, strong,
+ *                    strong-cases or operator (default: replication, or the planted bug's)
  *   --planted NAME   plant a known bug; `--planted list` lists them
  *   --once           skip the second run that checks determinism
  *   --json           print one line of JSON per seed

@@ -164,3 +164,25 @@ describe.each(['refuse', 'continue'])('with on-lost-majority %s', (policy) => {
     fixture.expectNoLoss();
   });
 });
+
+it.each(['multi-master', 'primary-replica'] as const)(
+  'under %s, the writes of a replaced master are kept unless they were overwritten',
+  (strategy) => {
+    const fleet = new Fleet('abc', { strategy });
+    const { view } = fleet.node('b');
+    const [kept = '', overwritten = ''] = Array.from({ length: 50 }, (_, n) => `key ${n}`).filter(
+      (key) => view.masterOf(Buffer.from(key))?.id === 'a',
+    );
+    const set = (id: string, key: string) => fleet.send(id, { opcode: OP_SET, key, value: id });
+    // Its versions are then as high as they can be, compared with those of its successor.
+    fleet.world.host('a').skewMs = 400;
+    fleet.cut('a', 'bc');
+    expect([set('a', kept), set('a', overwritten)]).toEqual([STATUS.OK, STATUS.OK]);
+    fleet.until('a is demoted', () => !view.isInSync('a'));
+    expect(set('b', overwritten)).toBe(STATUS.OK);
+    fleet.world.network.heal();
+    fleet.until('a is restored', fleet.isStable);
+    for (const node of fleet.all)
+      expect([node.peek(kept).value, node.peek(overwritten).value]).toEqual(['a', 'b']);
+  },
+);

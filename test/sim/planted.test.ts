@@ -25,7 +25,6 @@ const FOUND_EARLY = [
   'unanswered-write-repeated',
   'backlog-dropped',
   'dot-by-node-name',
-  'lower-epoch-accepted',
   'stale-reads',
   'relayed-write-resent',
   'master-without-handover',

@@ -591,18 +591,11 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
     },
     description: 'a node streams from a source that has not learned the new topology',
   },
-  'lower-epoch-accepted': {
-    scenario: 'failover',
-    file: 'src/cluster/requests/fenceCheck.js',
-    find: 'fence.epoch >= epoch && view.isInSync(fence.from)',
-    replace: 'true',
-    description: 'replicated writes from a lower epoch are accepted',
-  },
   'stale-write-counted': {
     scenario: 'stale',
     file: 'src/cluster/requests/fenceCheck.js',
-    find: 'if (epoch < topology.epoch) {',
-    replace: 'if (false) {',
+    find: 'epoch < topology.epoch',
+    replace: 'false',
     description: 'an owner with a stale topology is not told that it is stale',
   },
   'stale-reads': {
@@ -613,7 +606,8 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
     description: 'a replica serves reads sent under an older topology',
   },
   'removed-before-handoff': {
-    scenario: 'failover',
+    scenario: 'handover',
+    from: 8,
     file: 'src/cluster/metadata/decommission.js',
     find: 'if (weight > 0)',
     replace: 'if (false)',
@@ -643,7 +637,8 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
     description: 'a quorum read returns only the siblings with the highest version',
   },
   'chain-acknowledged-early': {
-    scenario: 'failover',
+    scenario: 'handover',
+    from: 4,
     file: 'src/cluster/requests/routing/cacheRouting.js',
     find: 'routed.includes(id)',
     replace: 'id === view.self',

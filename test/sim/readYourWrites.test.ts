@@ -107,15 +107,13 @@ describe.each(['multi-master', 'primary-replica'] as const)(
       return { cluster, write, declareDead, reads };
     }
 
-    it('reads fail while only a has the write', () => {
+    it('reads fail while only a has the write, which is kept when a returns', () => {
       const { cluster, write, declareDead, reads } = start();
       cluster.cut('a', OTHERS);
       write('new');
       declareDead();
       cluster.world.run(CONVERGE_MS);
       expect(reads()).toEqual(OTHERS.map(() => STATUS.UNAVAILABLE));
-      // With primaries, the write is rolled back when a returns.
-      if (strategy !== 'multi-master') return;
       cluster.world.network.heal();
       cluster.setDown([]);
       cluster.world.run(CONVERGE_MS);

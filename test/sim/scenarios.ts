@@ -5,7 +5,6 @@ import { runConsensus } from './consensusScenario.js';
 import { runCrash } from './crashScenario.js';
 import { runDamage } from './damageScenario.js';
 import { runEdits } from './editsScenario.js';
-import { runFailover } from './failoverScenario.js';
 import { runFull } from './fullScenario.js';
 import { runHandover } from './handoverScenario.js';
 import { runLinks } from './linksScenario.js';
@@ -36,7 +35,6 @@ const SCENARIOS: Readonly<Record<string, Scenario>> = {
   edits: runEdits,
   renewals: runRenewals,
   replaced: runReplaced,
-  failover: runFailover,
   stale: runStale,
   siblings: runSiblings,
   combined: runCombined,

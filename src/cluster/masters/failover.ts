@@ -8,28 +8,20 @@
  *   stopping, under multi-master ─▶ tell the others ─▶ demoted ─▶ deliver its writes
  *   demoted ─▶ catch up ─▶ restored, unless the topology has changed ─▶ hand-over
  *
- * Under multi-master, catching up is a repair from the other owners, and the last write wins. With
- * primaries, a node streams from the in-sync owners, and rolls back the writes that they lack.
- *
- * Nodes that rejoin concurrently do not restart each other's catch-up: a member that is back in
- * sync also replicates to those that are still demoted, so their progress stays valid.
- *
- * No state here needs to survive a crash: a restarted node polls, streams and rolls back again.
+ * Catching up is a repair from the other owners (`catchUpGate.ts`), in which the last write wins.
+ * No state here needs to survive a crash, because a restarted node polls and repairs again.
  */
 
 import { alignedDelayMs } from '../../base/alignedTimers.js';
-import { attempt, interrupt, runTask, type Task } from '../../base/task.js';
 import type { Timer } from '../../base/timers.js';
-import { type Change, ownershipKey } from '../../topology/change.js';
-import { type Member, memberOf, membersOf, type Topology } from '../../topology/topology.js';
+import type { Change } from '../../topology/change.js';
+import { type Member, membersOf, type Topology } from '../../topology/topology.js';
 import type { LinkMonitor } from '../membership/linkMonitor.js';
-import type { RepairOperations } from '../repair/operations.js';
 import type { CatchUpGate } from '../repair/rejoin/catchUpGate.js';
 import type { NodeContext } from '../replication/nodeContext.js';
 import type { MasterHandover } from './masterHandover.js';
 import type { MasterLease } from './masterLease.js';
 import {
-  catchUpSources,
   nextStep,
   ownDataWait,
   type RoleFacts,
@@ -37,7 +29,6 @@ import {
   servesUntilDemoted,
   shouldStepDown,
   type Wait,
-  waitBeforeCatchUp,
 } from './roleState.js';
 import { WaitReporter } from './waitReporter.js';
 
@@ -53,17 +44,12 @@ export interface FailoverDeps
   /** See `DurableReplication.hasCaughtUp`. */
   readonly hasDurableWrites?: () => boolean;
   readonly propose: (change: Change) => void;
-  /** The lowest topology version in use by any thread of this node. */
-  readonly minThreadVersion: () => number;
   /** Whether this node may have lost acknowledged writes that node `id` still has. */
   readonly mayBeMissingWritesFrom: (id: string) => boolean;
   readonly catchUpGate: Pick<CatchUpGate, 'hasRepairedFrom' | 'missedSinceMs' | 'onCaughtUp'>;
-  readonly operations: Pick<RepairOperations, 'catchUp' | 'rollBack'>;
 }
 
 const TICK_MS = { steppingDown: 10, rejoining: 50, idle: 500 };
-/** The pause between catch-up attempts. */
-const RETRY_DELAY_MS = 1_000;
 /**
  * How long a stopping node may go on writing as a master (`servesUntilDemoted`). If the hand-over
  * takes longer, its successors are behind, and further writes would keep them from catching up.
@@ -75,35 +61,12 @@ export const NO_HANDOVER_MESSAGE =
 const HANDOVER_TIMEOUT_MESSAGE =
   'the hand-over exceeded --drain-timeout; requests may fail until the failover';
 
-/**
- * Whether a catch-up's progress stays valid across a topology change. It does if the change has
- * moved no key and demoted no member, and so has at most restored other members.
- */
-function preservesCatchUp(before: Topology | undefined, after: Topology | undefined): boolean {
-  if (before === undefined || before.cluster !== after?.cluster) return false;
-  if (before.epoch === after.epoch) return true;
-  const isDemoted = ({ target }: Topology, id: string): boolean =>
-    memberOf(target, id)?.demoted === true;
-  return (
-    after.version === before.version + 1 &&
-    (before.previous === undefined) === (after.previous === undefined) &&
-    ownershipKey(before.target) === ownershipKey(after.target) &&
-    after.target.members.every(({ id }) => !isDemoted(after, id) || isDemoted(before, id))
-  );
-}
-
 /** Runs one node's part of failover and catch-up. */
 export class Failover {
   readonly waits: WaitReporter;
   readonly #deps: FailoverDeps;
-  /** The wait of the catch-up under a strategy with primaries; undefined once it is complete. */
-  #streamWait: Wait | undefined = { waitsFor: 'threads' };
   /** Whether this node has caught up at least once since it started. */
   #hasEverCaughtUp = false;
-  #catchingUp = false;
-  /** Incremented when the catch-up in progress becomes invalid. */
-  #generation = 0;
-  #retryAtMs = 0;
   #steppingDownSinceMs: number | undefined;
   /** The topology in which this node has last proposed a change. */
   #proposedIn: Topology | undefined;
@@ -121,7 +84,6 @@ export class Failover {
     let before = deps.view.topology;
     deps.view.onTopology(() => {
       const { topology } = deps.view;
-      if (!preservesCatchUp(before, topology)) this.#invalidateCatchUp();
       // These members were demoted because they are down, and not at their own request.
       const failed = membersOf(before).filter(
         ({ id, demoted }) => !demoted && deps.view.memberOf(id)?.demoted && !deps.view.isAlive(id),
@@ -132,11 +94,6 @@ export class Failover {
       this.#groups = undefined;
       this.#schedule(TICK_MS.steppingDown);
     });
-  }
-
-  #invalidateCatchUp(): void {
-    this.#streamWait ??= { waitsFor: 'threads' };
-    this.#generation++;
   }
 
   start(): void {
@@ -187,7 +144,6 @@ export class Failover {
       absentee: absentee !== undefined && handover.knowsState(absentee) ? absentee : undefined,
       confirmationWait: handover.wait,
       hasEverCaughtUp: this.#hasEverCaughtUp,
-      streamWait: this.#streamWait,
       missedMs: new Map([...catchUpGate.missedSinceMs].map(([id, ms]) => [id, nowMs - ms])),
       hasRepairedFrom: (id) => catchUpGate.hasRepairedFrom(id),
       mayBeMissingWritesFrom: this.#deps.mayBeMissingWritesFrom,
@@ -207,7 +163,7 @@ export class Failover {
 
   #tick(): void {
     const { view, handover, catchUpGate, clock } = this.#deps;
-    const { topology, isDemoted } = view;
+    const { isDemoted } = view;
     const facts = this.#facts();
     const stepsDown = shouldStepDown(facts);
     const nowMs = clock.monotonicMs();
@@ -224,10 +180,7 @@ export class Failover {
     // A node without peers reports no wait. It has no further tick that would end the report, and
     // its status already says why it has no cluster.
     this.waits.record(view.hasPeers ? step : { phase: step.phase });
-    if (step.phase === 'catchingUp' && view.isMember && topology) {
-      if (waitBeforeCatchUp(facts) !== undefined) this.#invalidateCatchUp();
-      else if (view.hasPrimaries) this.#startCatchUp(topology);
-    } else if (step.phase === 'awaitingRestoration') {
+    if (step.phase === 'awaitingRestoration') {
       this.#hasEverCaughtUp = true;
       catchUpGate.onCaughtUp();
     }
@@ -251,40 +204,4 @@ export class Failover {
     this.#groups ??= view.distinctHolders().filter((it) => it.some(({ id }) => id === view.self));
     return this.#groups;
   };
-
-  /** Starts a catch-up attempt if possible. */
-  #startCatchUp({ version }: Topology): void {
-    const { view, clock, log, minThreadVersion } = this.#deps;
-    if (this.#catchingUp || clock.monotonicMs() < this.#retryAtMs) return;
-    // A thread on an older topology could still accept a write to a key that the rollback has
-    // already passed, and that write would never be rolled back.
-    if (minThreadVersion() < version) return;
-    const sources = catchUpSources(this.#facts());
-    const peer = sources.find((id) => !view.isAlive(id));
-    if (peer !== undefined) {
-      this.#streamWait = { waitsFor: 'repair', peer };
-      return;
-    }
-    this.#catchingUp = true;
-    log.info({ version, rolledBack: 0 }, 'catching up');
-    runTask(attempt(this.#catchUp(sources)), () => {
-      this.#catchingUp = false;
-      this.#retryAtMs = clock.monotonicMs() + RETRY_DELAY_MS;
-    });
-  }
-
-  *#catchUp(sources: readonly string[]): Task {
-    const { view, operations, log } = this.#deps;
-    const generation = this.#generation;
-    const isCurrent = (): boolean => !this.#stopped && this.#generation === generation;
-    for (const peer of sources) {
-      this.#streamWait = { waitsFor: 'repair', peer };
-      yield* operations.catchUp(peer, isCurrent);
-    }
-    this.#streamWait = { waitsFor: 'rollback' };
-    const rolledBack = yield* operations.rollBack(isCurrent);
-    if (!isCurrent()) interrupt();
-    this.#streamWait = undefined;
-    log.info({ version: view.topology?.version ?? 0, rolledBack }, 'caught up');
-  }
 }

@@ -287,12 +287,8 @@ export class MasterHandover {
     let flags = this.#own.isStopping ? FLAG.stopping : 0;
     if (this.#isApplied) flags |= FLAG.applied;
     if (this.#own.isSteppingDown) flags |= FLAG.steppingDown;
-    // In two cases this node must not report its writes as delivered. It goes on writing the keys
-    // of a member that it bypasses. And as a demoted primary it has discarded its undelivered
-    // writes, of which there are many if its link to that member was broken.
-    const isBehind =
-      view.bypassed.includes(id) || (view.mayHaveDiverged && links.isBroken(view.self, id));
-    if (!isBehind && this.hasDeliveredTo(id)) flags |= FLAG.delivered;
+    // This node goes on writing the keys of a member that it bypasses, so it is never done.
+    if (!view.bypassed.includes(id) && this.hasDeliveredTo(id)) flags |= FLAG.delivered;
     if (request && this.#deps.lease.haveGrantsEnded(request.timeMs)) flags |= FLAG.grantsEnded;
     if (view.isDemoted || (view.hasConfirmedRoles && replicaState.hasLease(timeMs)))
       flags |= FLAG.serving;

@@ -26,7 +26,6 @@ export const WAIT_REASONS = {
   threads: 'its threads to use the latest topology',
   repair: 'a repair from PEER',
   comparison: 'the comparison of its old keys with those of the other owners',
-  rollback: 'the rollback of the writes that only it has',
   writes: 'PEER to use the latest topology and deliver its writes',
   grants: 'the end of the leases that PEER has granted to demoted members',
   lease: 'a lease from PEER',
@@ -67,8 +66,6 @@ export interface RoleFacts extends Pick<NodeContext, 'view' | 'progress'> {
   readonly confirmationWait: Wait | undefined;
   /** Whether this node has caught up at least once since it started. */
   readonly hasEverCaughtUp: boolean;
-  /** With primaries: undefined once this node has exactly the writes of the in-sync owners. */
-  readonly streamWait: Wait | undefined;
   /** For each repair in `CatchUpGate.missedSinceMs`, how long it has been needed. */
   readonly missedMs: ReadonlyMap<string, number>;
   hasRepairedFrom(id: string): boolean;
@@ -204,9 +201,9 @@ export function shouldStepDown(facts: RoleFacts): boolean {
 
 /**
  * Whether a stopping node may go on writing as a master while its demotion is being decided, so
- * that no request waits for consensus. That is safe under multi-master, where the successors wait
- * for its last writes. With primaries and in durable databases, they would reject the writes of a
- * demoted node, so it has to stop writing first.
+ * that no request waits for consensus. That is safe because the successors wait for its last
+ * writes. But with primaries and in durable databases, no write of a demoted node is acknowledged,
+ * so it has to stop writing first.
  */
 export function servesUntilDemoted(facts: RoleFacts): boolean {
   const { view, progress } = facts;
@@ -258,7 +255,7 @@ function neededPeers({ view, ownGroups }: RoleFacts): string[] {
 }
 
 /** Why a demoted node cannot even begin to catch up; undefined if it can. */
-export function waitBeforeCatchUp(facts: RoleFacts): Wait | undefined {
+function waitBeforeCatchUp(facts: RoleFacts): Wait | undefined {
   const { view, isStopping, progress, isBroken } = facts;
   if (isStopping) return { waitsFor: 'shutdown' };
   if (progress.clocks.isSkewExceeded) return { waitsFor: 'clock' };
@@ -272,8 +269,7 @@ export function waitBeforeCatchUp(facts: RoleFacts): Wait | undefined {
 
 function rejoin(facts: RoleFacts): Step {
   const { view } = facts;
-  const wait =
-    waitBeforeCatchUp(facts) ?? (view.hasPrimaries ? facts.streamWait : repairWait(facts));
+  const wait = waitBeforeCatchUp(facts) ?? repairWait(facts);
   if (wait !== undefined) return { phase: 'catchingUp', wait };
   const phase = 'awaitingRestoration';
   // The node must be connected to these peers in both directions first. Otherwise it could not
@@ -288,9 +284,9 @@ function rejoin(facts: RoleFacts): Step {
 }
 
 /**
- * Under multi-master: the owner from which a demoted node has yet to repair, if any. It needs each
- * live owner that it can reach. It also needs the owners that were in sync last, even if they are
- * down, because they may have the only copy of a write; but not those that have been removed.
+ * The owner from which a demoted node has yet to repair, if any. It needs each live owner that it
+ * can reach. It also needs the owners that were in sync last, even if they are down, because they
+ * may have the only copy of a write; but not those that have been removed.
  */
 function repairWait(facts: RoleFacts): Wait | undefined {
   const { view, progress, hasRepairedFrom, isBroken, ownGroups } = facts;
@@ -307,13 +303,4 @@ function repairWait(facts: RoleFacts): Wait | undefined {
     if (source !== undefined) return { waitsFor: 'repair', peer: source.id };
   }
   return undefined;
-}
-
-/** With primaries: the members from which a demoted node streams its keys. */
-export function catchUpSources(facts: RoleFacts): string[] {
-  const { view, ownGroups } = facts;
-  // Of keys without an in-sync owner, the newest version among all owners wins.
-  const orphaned = ownGroups().filter((owners) => owners.every(({ demoted }) => demoted));
-  const ids = [...neededPeers(facts), ...orphaned.flat().map(({ id }) => id)];
-  return [...new Set(ids)].filter((id) => id !== view.self);
 }

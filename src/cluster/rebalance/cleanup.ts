@@ -8,8 +8,7 @@
  *
  * A previous owner that was down during the migration may hold the only copy of a write, so a key
  * is dropped only after an owner has it. If no owner is reachable, the key is kept for the next
- * pass. Strategies with primaries accept only epoch-fenced writes, so there the key goes through
- * the replication stream and is dropped in a later pass.
+ * pass.
  *
  * Cleanup starts after a delay, because other nodes may still use an older topology. A *hand-over
  * pass* drops nothing, and so starts at once. It runs before the node leaves.
@@ -28,25 +27,21 @@ import {
   OFFER,
   offerFrame,
   purgeFrame,
+  requestSenderOf,
   requestsOf,
   type SendBatch,
 } from '../repair/batches.js';
 import { isAmong, selectByOwners } from '../repair/keySelection.js';
 import type { RepairClient } from '../repair/repairClient.js';
+import { fenceForMerges } from '../replication/epochFence.js';
 import type { NodeContext } from '../replication/nodeContext.js';
 import { copyItem } from '../replication/partCopy.js';
-import {
-  decodeReplicaResponse,
-  mergeRequest,
-  peekRequest,
-} from '../replication/replicaRequests.js';
+import { decodeReplicaResponse, peekRequest } from '../replication/replicaRequests.js';
 
 export interface CleanupDeps
   extends Pick<NodeContext, 'clock' | 'timers' | 'log' | 'view' | 'sendLocal'> {
   readonly sendLocalBatch: SendBatch;
   readonly client: Pick<RepairClient, 'storeOf'>;
-  /** Appends a write to the replication stream of a member. */
-  readonly replicate: (member: Member, change: Uint8Array) => void;
   readonly lane: { changeCount(): number };
   /** Called before keys are dropped. If it returns false, the pass is put off. */
   readonly beforePass?: () => boolean;
@@ -247,20 +242,21 @@ export class Cleanup {
 
   /** Returns whether the owner has accepted the item. */
   *#sendItem(owner: Member, key: Uint8Array): Task<boolean> {
-    const { view, client, replicate, sendLocal, clock } = this.#deps;
+    const { view, client, sendLocal, clock } = this.#deps;
     const response = yield* ask(sendLocal, peekRequest(key, true));
     const replica = response && decodeReplicaResponse('', response);
     if (replica?.version === undefined) return false;
-    const change = mergeRequest(key, replica, clock.nowMs());
     // The item goes to all live owners, because an owner does not replicate a merge that it
     // receives. The others would lack the item until the next repair.
     const owners = view.route(key).filter(({ id }) => id !== view.self && view.isAlive(id));
-    if (!view.hasPrimaries) {
-      const copy = { key, item: replica, source: sendLocal, nowMs: clock.nowMs() };
-      const copyTo = (id: string) => copyItem({ ...copy, target: client.storeOf(id).send });
-      for (const { id } of owners) if (id !== owner.id) runTask(copyTo(id));
-      if (yield* copyTo(owner.id)) return true;
-    } else if (!view.mayHaveDiverged) for (const member of owners) replicate(member, change);
+    const copy = { key, item: replica, source: sendLocal, nowMs: clock.nowMs() };
+    const copyTo = (id: string): Task<boolean> => {
+      const { sendBatch } = client.storeOf(id);
+      const target = requestSenderOf((it) => sendBatch({ ...it, fence: fenceForMerges(view) }));
+      return copyItem({ ...copy, target });
+    };
+    for (const { id } of owners) if (id !== owner.id) runTask(copyTo(id));
+    if (yield* copyTo(owner.id)) return true;
     this.stats.kept++;
     return false;
   }

@@ -279,9 +279,9 @@ export class Rebalancer {
     const { view } = this.#deps;
     const { topology, previousPlacement } = view;
     const isMember = topology && memberOf(topology.target, source) !== undefined;
-    if (view.hasPrimaries && !view.isInSync(source)) {
-      // A demoted owner may have divergent writes and lack others. Wait for it only if some
-      // partition has no in-sync owner.
+    if (view.rules.acks === 'allInSync' && !view.isInSync(source)) {
+      // A chain's writes are on the owners in sync, which may be a minority, so a demoted one must
+      // not count towards the majority of the sources. It is waited for only if none is in sync.
       return isMember && previousPlacement && hasFullyDemotedPartition(previousPlacement)
         ? 'behind'
         : 'gone';

@@ -236,7 +236,7 @@ export class RemoteCluster {
     return this.#remoteView.topology;
   }
 
-  /** With primaries, a cluster accepts replicated writes only from its own in-sync members. */
+  /** With primaries, each key has one writer, and a second cluster would be another. */
   get #isIncompatible(): boolean {
     return this.#remoteView.hasPrimaries || this.#deps.view.hasPrimaries;
   }

@@ -14,7 +14,6 @@
  * the rebalancer needs (`operations.ts`). All of these leave durable databases to their masters.
  */
 import { createHash } from 'node:crypto';
-import { NO_CLEARS } from '../../base/databases.js';
 import type { Runtime } from '../../base/runtime.js';
 import { attempt, interrupt, runTask, type Task } from '../../base/task.js';
 import { selectsNothing } from '../../pipeline/walk.js';
@@ -105,7 +104,6 @@ export class RepairScheduler {
   #down = new Map<string, number>();
   #running = false;
   #migrating = false;
-  #epoch = 0;
   #durable = 0;
   #stopped = false;
 
@@ -167,7 +165,7 @@ export class RepairScheduler {
   }
 
   #serveRequests(): void {
-    const { rpc, view, progress, isEmpty, clearVersions } = this.#deps;
+    const { rpc, progress, isEmpty } = this.#deps;
     const deps: RepairHandlerDeps = {
       ...this.#deps,
       trees: this.#trees,
@@ -178,8 +176,6 @@ export class RepairScheduler {
       // A node that started empty cannot vouch for deletions until it has recovered.
       deletionHorizonMs: () =>
         isEmpty && progress.replicaState.mayHaveLostWrites ? 0 : this.staleCheck.deletionHorizonMs,
-      // The writes of a demoted node, its clears included, must not spread.
-      clearVersions: () => (view.mayHaveDiverged ? NO_CLEARS : clearVersions()),
     };
     rpc.serve(RPC_TOPICS.replication, (from, body, reply) => {
       const request = decodeRepairRequest(body);
@@ -208,15 +204,13 @@ export class RepairScheduler {
   setPeers(ids: ReadonlySet<string>): void {
     const { view, clock } = this.#deps;
     const { topology, self, durable } = view;
-    const { epoch = 0 } = topology ?? {};
     const known = [...this.#peers.keys()];
     for (const id of known) if (!ids.has(id)) this.#peers.delete(id);
-    // A former primary may have replicated a write to only some owners.
-    const all = view.hasPrimaries && epoch !== this.#epoch;
     const periodicDueMs = clock.monotonicMs() + REPAIR_INTERVAL_MS;
     for (const id of ids) {
-      if (!known.includes(id)) this.#peers.set(id, { dueMs: NEVER, periodicDueMs, cursor: 0n });
-      if (!known.includes(id) || all) this.schedule(id);
+      if (known.includes(id)) continue;
+      this.#peers.set(id, { dueMs: NEVER, periodicDueMs, cursor: 0n });
+      this.schedule(id);
     }
     const compared = this.#commitRepair.onTopology(topology, self, [...ids]);
     const isCommit =
@@ -228,7 +222,6 @@ export class RepairScheduler {
       this.#checkpoints.epoch !== before && !spared.includes(id);
     for (const id of ids) if (compared.includes(id) || isDropped(id)) this.schedule(id);
     this.#migrating = topology?.previous !== undefined;
-    this.#epoch = epoch;
     this.#durable = durable;
   }
 
@@ -270,7 +263,6 @@ export class RepairScheduler {
       if (this.catchUpGate.needsRepairFrom(id)) this.schedule(id);
       const isPeriodic = nowMs >= peer.periodicDueMs && !this.#isAwaited;
       if ((nowMs < peer.dueMs && !isPeriodic) || !this.client.isConnected(id)) continue;
-      if (!this.#deps.view.canRepairFrom(id)) continue;
       this.#running = true;
       runTask(attempt(this.#repairFrom(id, peer, isPeriodic)), (isComplete) => {
         this.#running = false;
@@ -289,10 +281,7 @@ export class RepairScheduler {
   get #isAwaited(): boolean {
     const { view } = this.#deps;
     return view.peerIds.some(
-      (id) =>
-        this.catchUpGate.needsRepairFrom(id) &&
-        view.canRepairFrom(id) &&
-        this.client.isConnected(id),
+      (id) => this.catchUpGate.needsRepairFrom(id) && this.client.isConnected(id),
     );
   }
 
@@ -306,7 +295,7 @@ export class RepairScheduler {
 
   /** Repairs from a peer, and records which of its stream generations that covers. */
   *#repairFrom(id: string, peer: Peer, isDue: boolean): Task {
-    const { progress, view, clock, changeCount } = this.#deps;
+    const { progress, clock, changeCount } = this.#deps;
     const { client, operations, record } = this;
     const isTriggered = peer.dueMs !== NEVER;
     peer.dueMs = NEVER;
@@ -329,8 +318,7 @@ export class RepairScheduler {
       ...(isPeriodic && { cursor: peer.cursor, maxEqualKeys: PERIODIC_KEYS / this.#peers.size }),
       unclearLeaves: peer.unclearLeaves,
       maxSkewMs: progress.clocks.maxVersionLeadMs(clock.nowMs()),
-      // The peer may have been demoted since the session began.
-      shouldContinue: () => view.canRepairFrom(id) && !(isPeriodic && this.#isAwaited),
+      shouldContinue: () => !(isPeriodic && this.#isAwaited),
     });
     this.#onSessionEnd(id, peer, report);
     // A cursor of the peer's last run may be invalid.

@@ -183,9 +183,7 @@ export class Checkpoints {
   #mayAdvance(): boolean {
     const { view, client, isRepaired } = this.#deps;
     if (view.previousPlacement !== undefined || !isRepaired()) return false;
-    return view.peerIds.every(
-      (id) => this.#entries.has(id) && client.isConnected(id) && view.canRepairFrom(id),
-    );
+    return view.peerIds.every((id) => this.#entries.has(id) && client.isConnected(id));
   }
 
   *#advance(): Task {

@@ -1,26 +1,15 @@
-/**
- * The uses of a repair session: the repair of shared keys, the stream of a migration, and the
- * catch-up of a demoted primary, which ends with a rollback.
- */
+/** The uses of a repair session: the repair of shared keys, and the stream of a migration. */
 import { databaseOf } from '../../base/databases.js';
 import { attempt, interrupt, type Task } from '../../base/task.js';
-import { type Selection, selectsNothing } from '../../pipeline/walk.js';
+import type { Selection } from '../../pipeline/walk.js';
 import { CHECKPOINT_UNIT_MS, type Store } from '../../store/store.js';
-import { inSyncOwners } from '../../topology/roles.js';
 import type { NodeContext } from '../replication/nodeContext.js';
 import type { SendBatch } from './batches.js';
 import type { Checkpoints } from './checkpoints.js';
 import type { Forgetting } from './forgetting.js';
 import type { HashTreeCache } from './hashTreeCache.js';
-import {
-  isAmong,
-  type MemberGroups,
-  type PartitionFilter,
-  selectByOwners,
-  selectPartitions,
-} from './keySelection.js';
+import { isAmong, type PartitionFilter, selectByOwners, selectPartitions } from './keySelection.js';
 import { dropEvictedLeftovers } from './leftovers.js';
-import { rollBackDivergentWrites } from './rejoin/rollback.js';
 import type { RepairClient } from './repairClient.js';
 import type { RepairResult } from './repairMessage.js';
 import {
@@ -87,11 +76,6 @@ const CHECKPOINT_MAX_AGE_MS = 3 * 3_600_000;
 /** After a longer absence, a node's eviction policy no longer knows which keys are in use. */
 const USAGE_MAX_AGE_MS = 300_000;
 
-/** A key's in-sync owners, primary first. Those that are still receiving it are no authority. */
-export function successorsAmong([holders = []]: MemberGroups): string[] {
-  return inSyncOwners(holders).map(({ id }) => id);
-}
-
 export class RepairOperations {
   readonly progress: TransferProgress;
   readonly #deps: RepairOperationsDeps;
@@ -128,7 +112,7 @@ export class RepairOperations {
     // If any repair pulled keys in use, peers would keep each other's in use forever.
     // Those pass the eviction watermark, so a peer that may have missed writes is no source.
     const isSource = !status.isRecovering && view.isInSync(peer);
-    const hasMissedNotices = (mayBeStale || view.mayHaveDiverged) && isSource;
+    const hasMissedNotices = mayBeStale && isSource;
     const missed =
       checkpoint !== undefined && ageMs < USAGE_MAX_AGE_MS && !isRecovering ? 'changed' : 'all';
     return {
@@ -213,39 +197,6 @@ export class RepairOperations {
     if (complete) return yield* this.#deps.forgetting.adoptWatermarksOf(peer);
     if (fullDatabase !== undefined) log.warn({ database: fullDatabase }, WAITS_FOR_ROOM);
     interrupt();
-  }
-
-  /** Copies what a demoted node lacks of a peer's keys, in the partitions of both layouts. */
-  *catchUp(peer: string, shouldContinue: () => boolean): Task {
-    const { view } = this.#deps;
-    let plan = yield* this.plan(peer);
-    if (view.previousPlacement !== undefined) {
-      const selection = selectByOwners(view, (groups) => isAmong(groups.flat(), view.self));
-      plan = { ...plan, selection, checkpoint: undefined };
-    }
-    if (!(yield* this.repair(plan, { shouldContinue, ignoresWatermark: true })).complete)
-      interrupt();
-  }
-
-  /** Rolls back the local writes that no in-sync owner has, and returns their number. */
-  *rollBack(shouldContinue: () => boolean): Task<number> {
-    const { view, client } = this.#deps;
-    let rolledBack = 0;
-    // A restoration may change the primaries meanwhile, and no partition must be left out.
-    const ledBy = (id: string) =>
-      selectByOwners(view, (groups) => successorsAmong(groups)[0] === id);
-    for (const [primary, led] of view.inSyncMembers.map(({ id }) => [id, ledBy(id)] as const)) {
-      if (selectsNothing(led)) continue;
-      // The primary has whatever this node had before that checkpoint.
-      const { knownCheckpoint } = yield* client.requestStatus(primary);
-      rolledBack += yield* rollBackDivergentWrites(this.#deps, {
-        primary,
-        selection: { ...led, changedSince: knownCheckpoint },
-        successorsOf: (key) => successorsAmong(view.groupsOf(key)),
-        shouldContinue: () => !this.#isStopped && shouldContinue(),
-      });
-    }
-    return rolledBack;
   }
 
   stop(): void {

@@ -21,7 +21,7 @@ import {
 } from '../../protocol/wire.js';
 import type { NoticeBuffer } from '../../store/readNotices.js';
 import type { ClusterView } from '../../topology/view.js';
-import { fenceOf } from '../replication/epochFence.js';
+import { fenceForMerges } from '../replication/epochFence.js';
 import type { ReplicationProgress } from '../shared/replicationProgress.js';
 import { execute, noticeFrame, type SendBatch, selectByStatus } from './batches.js';
 import { RecordFetcher } from './recordFetcher.js';
@@ -156,7 +156,7 @@ export class ReadNotifier {
     const sendBatch: SendBatch = (batch) => {
       // Charged whether or not the peer has room for them.
       this.#bandwidth.take(batch.frame.length);
-      senderTo(id)({ ...batch, fence: view.hasPrimaries ? fenceOf(view, 0, 0) : undefined });
+      senderTo(id)({ ...batch, fence: fenceForMerges(view) });
     };
     const deps = {
       clock,
@@ -170,8 +170,7 @@ export class ReadNotifier {
       shouldContinue: () =>
         isConnected(id) &&
         progress.replicaState.hasLease(clock.nowMs()) &&
-        !progress.replicaState.mayBeStale &&
-        !view.mayHaveDiverged,
+        !progress.replicaState.mayBeStale,
       onBatch: ({ repaired }) => {
         this.stats.copied += repaired;
         return Math.ceil(this.#bandwidth.take(0));

@@ -60,7 +60,10 @@ const RESULTS = {
     run: field.hex64,
     /** A new checkpoint of the receiver's store. */
     checkpoint: field.u32,
-    /** The checkpoint of the sender's store up to which the receiver has its keys. */
+    /**
+     * The checkpoint of the sender's store up to which the receiver has its keys. Only a demoted
+     * primary of an earlier release reads it, to limit its rollback.
+     */
     knownCheckpoint: field.optional(field.u32),
     /** Changes when the store gains or loses an item, or is cleared. */
     changeCount: field.u32,

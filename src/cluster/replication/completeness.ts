@@ -23,9 +23,8 @@ export function isReceiving(view: ClusterView): boolean {
 }
 
 /** Whether this node has yet to repair the writes that it lost, or missed while it was down. */
-export function isBehind(state: ReplicaState, view: ClusterView): boolean {
-  // With primaries, a node that was down is demoted instead.
-  return state.isRecovering || (state.awaitsFirstRepair && !view.hasPrimaries);
+export function isBehind(state: ReplicaState): boolean {
+  return state.isRecovering || state.awaitsFirstRepair;
 }
 
 /** Whether this node is read-only, while other owners may be taking the writes for its keys. */
@@ -41,7 +40,7 @@ export function missingWritesReason(states: ReplicaStates, view: ClusterView): s
   if (view.topology === undefined) return 'this node has not joined a cluster yet';
   if (view.isInMinority) return NO_MAJORITY_REASON;
   if (isBypassed(states, view)) return 'the disk of this node is full or has failed';
-  return isBehind(states.replicaState, view) ? 'this node is recovering' : undefined;
+  return isBehind(states.replicaState) ? 'this node is recovering' : undefined;
 }
 
 /** Why this node's keys may be incomplete, if they may be. A standalone node has no `states`. */
@@ -53,7 +52,7 @@ export function incompleteReason(
   const reason = missingWritesReason(states, view);
   if (reason !== undefined) return reason;
   if (view.memberOf(view.self) === undefined) return 'this node is not a member of its cluster';
-  if (view.mayHaveDiverged) return 'this node is demoted until it has caught up';
+  if (!view.countsCopyOf(view.self)) return 'this node is demoted until it has caught up';
   if (isReceiving(view)) return RECEIVING_REASON;
   return holdsPartitions(view) ? undefined : 'this node is a standby and owns no keys';
 }

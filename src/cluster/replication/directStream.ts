@@ -126,9 +126,9 @@ export class DirectStream implements WriteSink {
   }
 
   flush(done: Confirm): boolean {
-    const { progress, feeds, direct, view } = this.#deps;
+    const { progress, feeds, direct } = this.#deps;
     if (!progress.shares.isOpen) return true;
-    if (direct === undefined || view.mayHaveDiverged) {
+    if (direct === undefined) {
       for (const feed of feeds) feed.skipTo(feed.head);
       this.#giveUp();
       return true;

@@ -1,21 +1,24 @@
 /**
- * Epoch fencing for replicated writes, like Kafka's leader epoch. Each frame is prefixed with the
- * sender's id and epoch. A receiver that knows a higher epoch rejects the frame, because the sender
- * may have been demoted. Under multi-master the fence carries the topology version under which the
- * writes were made, and nothing is rejected.
+ * The *fence* at the start of each frame of replicated writes tells the receiver how recent the
+ * sender's topology is. The receiver always applies the writes, but reports an outdated sender, so
+ * that they do not count towards a consistency level (`fenceCheck.ts`).
  *
- * On the wire a fence is a FENCE request with the epoch as version, the node id as key, and the id
- * of its frame. It gets a response like each write in the frame; under multi-master, only if the
- * receiver knows a newer topology. Its encoding byte is 1 if the responses need not hurry.
+ *                   the fence has                       it is answered with
+ *   multi-master    the version that routed the writes  VERSION_MISMATCH if outdated, or nothing
+ *   with primaries  the sender's present epoch          UNAVAILABLE if outdated, or OK
+ *
+ * After VERSION_MISMATCH, a waiting write is sent directly to its present owners. After
+ * UNAVAILABLE, the sender repeats the frame until it has the receiver's epoch.
+ *
+ * On the wire a fence is a FENCE request with that number as version, the node id as key, and the
+ * id of its frame. Its encoding byte is 1 if the responses need not hurry.
  */
 import { pooledCopy } from '../../base/byteRanges.js';
 import { u16At, u32At } from '../../protocol/bytes.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
 import { encodeRequest } from '../../protocol/request.js';
-import { isWellFramed, valueOffsetOf } from '../../protocol/requestReader.js';
-import { readText } from '../../protocol/text.js';
+import { isWellFramed } from '../../protocol/requestReader.js';
 import {
-  FIELD_BYTES,
   FLAG_VERSION,
   ID_AT,
   OP_FENCE,
@@ -29,8 +32,6 @@ import type { ClusterView } from '../../topology/view.js';
 
 export interface EpochFence {
   readonly id: number;
-  /** The sender's node id. */
-  readonly from: string;
   /** The topology version under multi-master. */
   readonly epoch: number;
   /** Offset of the first request after the fence. */
@@ -55,6 +56,11 @@ export function fenceOf(view: ClusterView, id: number, topologyVersion: number):
   return encodeFence(id, view.self, view.hasPrimaries ? epoch : topologyVersion);
 }
 
+/** Under a strategy with primaries, nodes of earlier releases reject a merge without a fence. */
+export function fenceForMerges(view: ClusterView): Uint8Array | undefined {
+  return view.hasPrimaries ? fenceOf(view, 0, 0) : undefined;
+}
+
 /** Like `fenceOf`, for frames whose responses no client waits for. The caller sets the id. */
 export function unhurriedFenceOf(view: ClusterView, topologyVersion: number): Uint8Array {
   const fence = Uint8Array.from(fenceOf(view, 0, topologyVersion));
@@ -77,7 +83,6 @@ export function decodeFence(frame: Uint8Array): EpochFence | undefined {
   if (u16At(frame, REQUEST_FLAGS_AT) !== FLAG_VERSION) return undefined;
   return {
     id: u32At(frame, ID_AT),
-    from: readText(frame, REQUEST_HEADER_BYTES + FIELD_BYTES, valueOffsetOf(frame, 0)),
     epoch: u32At(frame, REQUEST_HEADER_BYTES) + u32At(frame, REQUEST_HEADER_BYTES + 4) * 2 ** 32,
     end: u32At(frame, SIZE_AT),
   };

@@ -79,7 +79,6 @@ export class FanOut {
   #cluster: string | undefined;
   /** The Unix time of the current pump. */
   #nowMs = 0;
-  #hasWithheld = false;
 
   constructor(deps: FanOutDeps) {
     this.#deps = deps;
@@ -211,11 +210,9 @@ export class FanOut {
 
   #read(): boolean {
     this.#nowMs = this.#deps.clock.nowMs();
-    this.#hasWithheld = false;
     this.#sent.onRead();
     let more = false;
     for (const order of this.#orders) if (order.read()) more = true;
-    if (this.#hasWithheld) this.#markAllDropped();
     return more;
   }
 
@@ -231,7 +228,7 @@ export class FanOut {
   #sort(sorter: FeedSorter, feed: FeedReader, maxBytes: number): void {
     const { view, remotes } = this.#deps;
     // In these cases, `#dispatch` has to see every record.
-    if (remotes !== undefined || view.mayHaveDiverged || !this.#routes.areBySlot) return;
+    if (remotes !== undefined || !this.#routes.areBySlot) return;
     sorter.sort(feed, maxBytes, {
       skipped: this.#deps.durable?.()?.databases ?? 0,
       unsharded: view.unsharded,
@@ -241,11 +238,6 @@ export class FanOut {
 
   #dispatch(feed: FeedReader): void {
     const nowMs = this.#nowMs;
-    // A demoted primary must not replicate writes that its successors do not have.
-    if (this.#deps.view.mayHaveDiverged) {
-      this.#hasWithheld = true;
-      return;
-    }
     if (feed.kind === 'clear') {
       for (const { sender } of this.#deps.peers.values()) sender.put(feed, nowMs);
       return;
@@ -257,11 +249,6 @@ export class FanOut {
   #isDurable({ memory, keyAt, valueAt }: FeedReader): boolean {
     const durable = this.#deps.durable?.()?.databases ?? 0;
     return durable !== 0 && isInMask(durable, databaseOf(memory, keyAt, valueAt));
-  }
-
-  /** A pending write may be waiting for a record that was withheld, so invalidate all positions. */
-  #markAllDropped(): void {
-    for (const { row } of this.#deps.peers.values()) this.#deps.progress.peers.markDropped(row);
   }
 
   /** Advances each peer's position once it has applied everything read so far. */

@@ -3,7 +3,6 @@
  * (`protocol/parts.ts`). The parts come from a snapshot, so edits do not disturb the copy.
  */
 
-import { higherVersion } from '../../base/databases.js';
 import { ignore } from '../../base/ignore.js';
 import type { Task } from '../../base/task.js';
 import type { SendRequest } from '../../pipeline/scan.js';
@@ -47,16 +46,13 @@ export interface ItemCopy {
   readonly source: SendRequest;
   readonly target: SendRequest;
   readonly nowMs: number;
-  /** A rollback gives the item a higher version than the source has. */
-  readonly minVersion?: bigint | undefined;
 }
 
 /** Merges an item of any size. Returns whether the target has its version or a newer one. */
 export function* copyItem(copy: ItemCopy): Task<boolean> {
-  const { key, item, source, target, nowMs, minVersion = 0n } = copy;
+  const { key, item, source, target, nowMs } = copy;
   function* write(part: ReplicaResponse): Task<number> {
-    const version = higherVersion(part.version ?? 0n, minVersion);
-    const response = yield* ask(target, mergeRequest(key, { ...part, version }, nowMs));
+    const response = yield* ask(target, mergeRequest(key, part, nowMs));
     return response?.status ?? STATUS.UNAVAILABLE;
   }
   const status = yield* item.isOversized ? copyInParts(source, key, write) : write(item);

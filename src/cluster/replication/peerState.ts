@@ -5,6 +5,7 @@ import type { ClusterView } from '../../topology/view.js';
 import { NO_RUN_ID } from '../shared/peerRows.js';
 import { createWebSocketLink, type LinkFactory } from '../transport/peerLink.js';
 import type { ClockMonitor } from './clockMonitor.js';
+import { fenceOf } from './epochFence.js';
 import type { LostWrites } from './lostWrites.js';
 import { MemberStream, type MemberStreamDeps } from './memberStream.js';
 import type { NodeContext } from './nodeContext.js';
@@ -69,7 +70,7 @@ export class PeerState extends MemberStream {
   #lastUpMs: number;
 
   constructor(deps: PeerStateDeps, member: Member, row: number) {
-    const { view, progress, log, failover, topologyVersion, limits } = deps;
+    const { view, progress, log, topologyVersion, limits } = deps;
     const { id } = member;
     super(deps, member, {
       ackTimeoutMs: ACK_TIMEOUT_MS,
@@ -86,7 +87,10 @@ export class PeerState extends MemberStream {
       },
       sender: {
         limits,
-        fence: (frame, number) => failover.fence(frame, number),
+        fence: (frame, version) => ({
+          bytes: fenceOf(view, frame, version),
+          expectsResponse: view.hasPrimaries,
+        }),
         topologyVersion,
         onOutdatedTopology: () => progress.peers.markDropped(row),
         onRejected: (status) => {

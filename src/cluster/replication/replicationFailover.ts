@@ -1,25 +1,18 @@
 /**
- * The sending side of failover, for the primary-replica and chain strategies. Under multi-master
- * only the first and the last point apply.
- *
- * - Every frame is prefixed with an epoch fence, so a peer with a newer topology can reject it (or,
- *   under multi-master, report that it is outdated).
- * - A demoted primary discards its unacknowledged writes, which its successors do not have.
- * - A node taking over a role asks whether writes are still on their way to it.
+ * The sending side of failover. A node that takes over a role asks whether writes are still on
+ * their way to it. A master that is demoted goes on delivering its writes, and they win or lose by
+ * their versions.
  */
 
 import type { ClockMonitor } from './clockMonitor.js';
-import { fenceOf } from './epochFence.js';
 import type { FanOut } from './fanOut.js';
 import type { HintBuffer } from './hints/hintBuffer.js';
-import type { HintDispatcher } from './hints/hintDispatcher.js';
 import type { NodeContext } from './nodeContext.js';
-import type { FencePrefix, Sender } from './sender.js';
+import type { Sender } from './sender.js';
 
 /** The part of `PeerState` that failover uses. */
 export interface FailoverPeer {
   readonly sender: Sender;
-  readonly hintDispatcher: Pick<HintDispatcher, 'abandonBatch'>;
   readonly row: number;
 }
 
@@ -47,22 +40,14 @@ export class ReplicationFailover {
     this.#deps = deps;
   }
 
-  /** Builds the fence for a frame that was opened under `topologyVersion`. */
-  fence(id: number, topologyVersion: number): FencePrefix {
-    const { view } = this.#deps;
-    return { bytes: fenceOf(view, id, topologyVersion), expectsResponse: view.hasPrimaries };
-  }
-
-  /** Discards all undelivered writes if the new topology demotes this node. */
+  /**
+   * Once a primary is demoted, its waiting writes get no acknowledgement. Its successor may have
+   * edited their keys without them, and the other owners would confirm them all the same.
+   */
   onTopologyChange(): void {
-    const { view, peers, hints, progress } = this.#deps;
-    if (!view.mayHaveDiverged) return;
-    for (const [id, { sender, hintDispatcher, row }] of peers) {
-      sender.discard();
-      hintDispatcher.abandonBatch();
-      hints.discardFor(id);
-      progress.peers.markDropped(row);
-    }
+    const { view, peers, progress } = this.#deps;
+    if (view.countsCopyOf(view.self)) return;
+    for (const { row } of peers.values()) progress.peers.markDropped(row);
   }
 
   /** Restarts the wait for a peer after writes for it were dropped. */

@@ -310,12 +310,6 @@ export class Replicator {
     return this.#deps.progress.wakeups.sleepFlag.trySleep(this.#hasWork);
   }
 
-  /** Queues a write that is in no feed. */
-  replicate(id: string, request: Uint8Array): void {
-    this.#peers.get(id)?.sender.putRequest(request);
-    this.#endSleep();
-  }
-
   /** Returns to frequent ticks. */
   #endSleep(): void {
     if (!this.#isAsleep) return;

@@ -43,7 +43,7 @@ export class SentRecords {
   skipConfirmed(): void {
     const { feeds, view, progress, clock } = this.#deps;
     const nowMs = clock.monotonicMs();
-    const version = view.mayHaveDiverged ? -1 : (view.topology?.version ?? -1);
+    const version = view.topology?.version ?? -1;
     this.isStalled = this.#isOverdue = false;
     for (const [feedIndex, feed] of feeds.entries()) {
       const confirmed = progress.shares.takeConfirmed(feedIndex, version);

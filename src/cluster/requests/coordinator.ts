@@ -61,7 +61,7 @@ import { applyDefaultLevel } from './defaultLevel.js';
 import { ReadYourWrites } from './delivery/readYourWrites.js';
 import { RecentWrites } from './delivery/recentWrites.js';
 import { Dispatcher, type DispatcherDeps } from './dispatcher.js';
-import { allowUnfenced, checkFence, isFenced } from './fenceCheck.js';
+import { checkFence, isFenced } from './fenceCheck.js';
 import { handleIndirect } from './forwarding/indirect.js';
 import { FOR_MASTER } from './forwarding/peerRequests.js';
 import { Relay } from './forwarding/relay.js';
@@ -98,12 +98,11 @@ const CONFIRMATION_WAIT_MS = 4_000;
 const CONFIRMATION_POLL_MS = 20;
 
 /**
- * - `fenced`: a peer's replicated writes, which follow a FENCE request with the sender's epoch.
  * - `forMaster`: a peer's requests that follow FOR_MASTER, and must run on their keys' masters.
  * - `earlier`: a frame that waited to run here and is routed again after a cluster change, while
  *   later requests of its session wait for other nodes. It must not be queued behind those.
  */
-type FrameKind = 'plain' | 'fenced' | 'forMaster' | 'earlier';
+type FrameKind = 'plain' | 'forMaster' | 'earlier';
 
 /** A frame that is routed request by request. `nowMs` is on the monotonic clock. */
 interface RoutedFrame {
@@ -187,10 +186,7 @@ export class Coordinator implements Stage {
   request(session: Session, frame: Uint8Array, isEarlier = false): Uint8Array | undefined {
     if (session.isPeer && isFenced(frame)) {
       const rest = checkFence(this.#deps, session, frame);
-      if (rest === undefined || !this.#hasPeers) return rest;
-      return this.#deps.view.hasPrimaries
-        ? this.#routeEach(session, rest, 'fenced')
-        : this.#routeFrame(session, rest);
+      return rest === undefined || !this.#hasPeers ? rest : this.#routeFrame(session, rest);
     }
     const { progress, store, deliver } = this.#deps;
     // Route around a full or failed disk now: the main thread may take half a second to notice it.
@@ -378,7 +374,7 @@ export class Coordinator implements Stage {
       if (session.isPeer && kind === 'plain' && this.#isReadOfCopy(reader)) isLocal = true;
       // The runner of calls rejects it as invalid.
       else if (isCallPart(opcode, reader.flags) && !maySendParts(session)) isLocal = true;
-      else if (isRouted(opcode) && kind !== 'fenced') {
+      else if (isRouted(opcode)) {
         // A READ_CALL must see the writes of earlier CALLs, which only the master is sure to have.
         const toMaster =
           isForMaster || opcode === OP_READ_CALL || this.#overridesChoice(session, reader);
@@ -450,7 +446,7 @@ export class Coordinator implements Stage {
       this.#deps.durableAcks.merge(session, frame.subarray(at, end), kind !== 'forMaster');
       return false;
     }
-    return kind === 'fenced' || allowUnfenced(this.#deps, session, reader);
+    return true;
   }
 
   /** Routes a request for a key. Returns true to execute it locally. */

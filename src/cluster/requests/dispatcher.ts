@@ -592,7 +592,8 @@ export class Dispatcher {
     if (!isLevelMet(countedOwners(view, groups), request.level, (id) => reachable.has(id)))
       return this.#onTooFewOwners(request);
     // Include this node in the quorum: it may be the only one with the session's write at `one`.
-    const counts = view.holds(request.key) && !view.mayHaveDiverged && progress.countsForQuorum;
+    const counts =
+      view.holds(request.key) && view.countsCopyOf(view.self) && progress.countsForQuorum;
     if (!counts && this.#awaitEarlierWrites(request) === 'taken') return 'taken';
     this.#readFromOwners(request, { groups, required: new Set(counts ? [view.self] : []) });
     return 'taken';
@@ -631,8 +632,12 @@ export class Dispatcher {
     const master = request.routesToMaster ? view.masterOf(key) : undefined;
     if (master && master.id !== base.id && health.verdictOn(master) === 'up') ids.add(master.id);
     // A primary has every acknowledged write, so a plain read is enough. The exception is a
-    // failover: a node that issued the token is unreachable, and its successor may lack its writes.
-    if (unreachable.length === 0 && (view.hasPrimaries || (ids.size === 0 && !lost))) return 'run';
+    // failover: a node that issued the token is unreachable or demoted, and its successor may lack
+    // its writes.
+    const hasAll = view.hasPrimaries
+      ? [...ids].every((id) => view.isInSync(id))
+      : ids.size === 0 && !lost;
+    if (unreachable.length === 0 && hasAll) return 'run';
     if (!this.#beginWait(request) || this.#awaitLocalRequests(request) === 'taken') return 'taken';
     if (lost) for (const { id } of this.#reachable(view.route(key))) ids.add(id);
     ids.add(base.id);

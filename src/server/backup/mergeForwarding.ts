@@ -3,8 +3,8 @@
  * here would evict this node's own keys.
  *
  * The coordinator does not route a MERGE, and a peer does not replicate one that it receives. So
- * each goes to all reachable owners behind an epoch fence, as replicated writes do. Repair brings
- * it to the others.
+ * each goes to all reachable owners behind a fence, as replicated writes do. Repair brings it to
+ * the others.
  */
 import { versionTimeMs } from '../../base/versionTime.js';
 import { fenceOf } from '../../cluster/replication/epochFence.js';

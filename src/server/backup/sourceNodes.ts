@@ -167,7 +167,7 @@ export class Source {
   /** The problems that no response would show. */
   get #knownProblem(): string | undefined {
     const { view, progress } = this.#deps;
-    if (view.hasPrimaries && !view.isInSync(this.id)) return 'it is demoted';
+    if (!view.countsCopyOf(this.id)) return 'it is demoted';
     const isRefused = this.id === view.self && !progress.countsForQuorum;
     return isRefused ? REFUSALS[STATUS.UNAVAILABLE] : undefined;
   }

@@ -134,7 +134,7 @@ describe('primary-replica', () => {
     expect(load.gapMs).toBeLessThan(15_000);
   });
 
-  it('rolls back divergent writes of a demoted primary', async () => {
+  it('converges after a frozen primary resumes with requests in its sockets', async () => {
     await cluster.waitUntilReady();
     const keys = Array.from({ length: 200 }, (_, n) => `key ${n}`);
     for (const key of keys) {
@@ -226,7 +226,7 @@ describe('a backup', () => {
     for (const key of KEYS) {
       for (const n of [0, 1, 2]) await expect.poll(() => cluster.get(n, key)).toBe(key);
     }
-    // An isolated node may have been demoted, so any write it accepted would be rolled back.
+    // An isolated node has no lease, so it accepts no write.
     for (const n of [0, 1]) await cluster.at(n).freeze();
     const refused = async (): Promise<boolean> => {
       const all = await Promise.all(KEYS.map((key) => cluster.put(2, key, 'late')));

@@ -57,15 +57,8 @@ test('the most serious reason for not being ready is reported, also to systemd',
 
 test('merges are rejected if they would not reach the other nodes', () => {
   const progress = ReplicationProgress.create(1, undefined, 500);
-  const withPrimaries = viewOf('primary-replica');
   expect(mergeRejectionReason(undefined, new ClusterView())).toBeUndefined();
   expect(mergeRejectionReason(progress, new ClusterView())).toMatch(/not joined a cluster/);
-  expect(mergeRejectionReason(progress, withPrimaries)).toBeUndefined();
-  expect(mergeRejectionReason(progress, viewOf('primary-replica', true))).toMatch(
-    /may no longer be a primary/,
-  );
-  withPrimaries.setDown(['b', 'c']);
-  expect(mergeRejectionReason(progress, withPrimaries)).toMatch(/may no longer be a primary/);
   const multiMaster = viewOf('multi-master');
   multiMaster.setDown(['b', 'c']);
   expect(mergeRejectionReason(progress, multiMaster)).toBeUndefined();

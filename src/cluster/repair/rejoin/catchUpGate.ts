@@ -1,7 +1,7 @@
 /**
  * Tracks whether a node may have missed writes. It is catching up after startup, a process pause,
  * a time in a minority, a demotion, and while its disk makes it read-only, until it has repaired
- * from every live member. Under multi-master, a demoted member is restored after that.
+ * from every live member. A demoted member is restored after that.
  *
  * A node also needs a repair when a master has lost its roles without delivering its writes here:
  * because of a broken link, or by failing after one. It repairs from that member if it can, and
@@ -52,10 +52,16 @@ export class CatchUpGate {
     this.#record.absenceMs = this.#startMs;
     this.#state.markStarting();
     let wasDemoted = false;
+    let inSyncIds: readonly string[] = [];
     deps.view.onTopology(() => {
-      const { isDemoted, hasPrimaries } = deps.view;
-      if (isDemoted && !wasDemoted && !hasPrimaries) this.#restart(deps.clock.monotonicMs());
-      wasDemoted = isDemoted;
+      const { view } = deps;
+      // A chain promises that a member in sync has every acknowledged write. A master that is
+      // demoted may have acknowledged some since this node's repair, without delivering them here.
+      const mayLackWrites =
+        view.rules.acks === 'allInSync' && inSyncIds.some((id) => !view.isInSync(id));
+      if (view.isDemoted && (!wasDemoted || mayLackWrites)) this.#restart(deps.clock.monotonicMs());
+      wasDemoted = view.isDemoted;
+      inSyncIds = view.inSyncPeerIds;
       this.#checkLinks(deps.clock.monotonicMs());
       this.#checkSingleNode();
     });
@@ -81,9 +87,8 @@ export class CatchUpGate {
 
   /** Records that a live member has been demoted, and that its last writes have not arrived. */
   onMissedWritesOf(id: string): void {
-    const { view, links, clock } = this.#deps;
-    if (links.reaches(id) && view.canRepairFrom(id))
-      this.#record.formerMasterMs.set(id, clock.monotonicMs());
+    const { links, clock } = this.#deps;
+    if (links.reaches(id)) this.#record.formerMasterMs.set(id, clock.monotonicMs());
     else this.#awaitReplicasOf(id, clock.monotonicMs());
   }
 

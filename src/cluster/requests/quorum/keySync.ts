@@ -101,12 +101,10 @@ function merge(
   source: ReplicaResponse | undefined,
   done: (isDone: boolean) => void,
 ): void {
-  const { view, progress, clock } = deps;
+  const { progress, clock } = deps;
   const nowMs = clock.nowMs();
   const maxTimeMs = nowMs + progress.clocks.maxVersionLeadMs(nowMs);
   if (source?.version === undefined || versionTimeMs(source.version) > maxTimeMs) done(false);
-  // The source may have been demoted during the read.
-  else if (!view.canRepairFrom(source.id)) done(false);
   else if (source.isOversized)
     copyOversized(deps, { key: request.key, item: source, target, deadlineMs }, done);
   else {
@@ -134,13 +132,11 @@ export function copyOversized(
   { key, item, target, deadlineMs }: OversizedCopy,
   done: (isDone: boolean) => void,
 ): void {
-  const { view, clock, timers } = deps;
+  const { clock, timers } = deps;
   const storeOf =
     (id: string): SendRequest =>
-    (request, callback) => {
-      if (!view.canRepairFrom(item.id)) callback(undefined);
-      else sendTo(deps, id, request, clock.monotonicMs() + PART_TIMEOUT_MS, callback);
-    };
+    (request, callback) =>
+      sendTo(deps, id, request, clock.monotonicMs() + PART_TIMEOUT_MS, callback);
   const copies = runningCopies.get(deps.forwarder) ?? new Map<string, Set<() => void>>();
   runningCopies.set(deps.forwarder, copies);
   const name = `${target} ${toLatin1(key)}`;

@@ -219,8 +219,8 @@ class QuorumRead {
 
   /** Read repair: sends the newest version to the stale owners among `replicas`. */
   #readRepair(replicas: readonly ReplicaResponse[], newest = this.#resolved()): void {
-    const { view, progress, clock } = this.#deps;
-    if (newest?.version === undefined || view.hasPrimaries || this.#read.skipsRepair) return;
+    const { progress, clock } = this.#deps;
+    if (newest?.version === undefined || this.#read.skipsRepair) return;
     const nowMs = clock.nowMs();
     // A version from a wrong clock must not be spread.
     if (versionTimeMs(newest.version) > nowMs + progress.clocks.maxVersionLeadMs(nowMs)) return;

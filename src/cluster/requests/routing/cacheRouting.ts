@@ -305,6 +305,5 @@ export function countedOwners(
   view: ClusterView,
   groups: readonly (readonly Member[])[],
 ): OwnerGroups {
-  const counts = (id: string): boolean => !view.hasPrimaries || view.isInSync(id);
-  return groups.map((group) => group.map(({ id }) => (counts(id) ? id : DEMOTED)));
+  return groups.map((group) => group.map(({ id }) => (view.countsCopyOf(id) ? id : DEMOTED)));
 }

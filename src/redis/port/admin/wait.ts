@@ -36,7 +36,7 @@ function executorsOf(thread: ProtocolHost, writes: WriteSet, holders: (readonly 
     writes.hasNewEpoch ||
     view.previousPlacement !== undefined ||
     holders.some((owners) => owners.some(({ id }) => id === view.self));
-  if (progress && mayOwn && !view.mayHaveDiverged) executors.set(view.self, progress.runId);
+  if (progress && mayOwn) executors.set(view.self, progress.runId);
   return executors;
 }
 
@@ -109,7 +109,7 @@ class ReplicaCount {
     return true;
   }
 
-  /** It is unknown which writes a stopped node had replicated, or a demoted primary has kept. */
+  /** It is unknown which writes a stopped node had replicated, and which a new primary has. */
   #mayBeLost(): boolean {
     const { view } = this.#client.host.thread;
     if (view.hasPrimaries && this.#writes.hasNewEpoch) return true;
@@ -125,8 +125,7 @@ class ReplicaCount {
     let fewest = this.#holders[0]?.length ?? 0;
     for (const holders of this.#holders) {
       let copies = 0;
-      for (const { id } of holders)
-        if (!lacking.has(id) && (!view.hasPrimaries || view.isInSync(id))) copies++;
+      for (const { id } of holders) if (!lacking.has(id) && view.countsCopyOf(id)) copies++;
       fewest = Math.min(fewest, copies);
     }
     return Math.max(0, fewest - 1);

@@ -71,14 +71,12 @@ class Node {
       handover,
       lease,
       propose: (change) => void timers.after(1, () => cluster.decide(id, change)),
-      minThreadVersion: () => view.topology?.version ?? 0,
       mayBeMissingWritesFrom: (peer) => this.hasLostWrites && !this.repairedFrom.includes(peer),
       catchUpGate: {
         hasRepairedFrom: (peer) => this.repairedFrom.includes(peer),
         missedSinceMs: new Map(),
         onCaughtUp() {},
       },
-      operations: { catchUp: () => expect.fail(), rollBack: () => expect.fail() },
     });
     this.handover = handover;
     this.lease = lease;

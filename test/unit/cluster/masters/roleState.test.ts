@@ -23,19 +23,18 @@ interface Situation extends Partial<RoleFacts> {
   readonly down?: string;
   readonly bypassed?: string;
   readonly isNewView?: boolean;
-  readonly hasPrimaries?: boolean;
   readonly skewMs?: number;
 }
 
 function factsOf(situation: Situation): RoleFacts {
-  const { demoted = '', down = '', bypassed = '', hasPrimaries, skewMs = 0 } = situation;
+  const { demoted = '', down = '', bypassed = '', skewMs = 0 } = situation;
   const first = firstTopology([member('a'), member('b'), member('c')], 3);
   const view = new ClusterView();
   view.identify('a', member('a').instanceId);
   view.setTopology(
     [...demoted].reduce(
       (topology, id) => applyChange(topology, { kind: 'setDemoted', id, demoted: true }),
-      hasPrimaries ? { ...first, strategy: 'primary-replica' } : first,
+      first,
     ),
   );
   view.setDown([...down]);
@@ -54,7 +53,6 @@ function factsOf(situation: Situation): RoleFacts {
     leaseWait: undefined,
     confirmationWait: undefined,
     hasEverCaughtUp: false,
-    streamWait: undefined,
     missedMs: new Map(),
     ...WORKING_LINKS,
     hasRepairedFrom: () => true,
@@ -143,11 +141,6 @@ test.each<[string, Situation, Step]>([
     'is demoted with a wrong clock',
     { demoted: 'a', skewMs: 5_000 },
     { phase: 'catchingUp', wait: waitFor('clock') },
-  ],
-  [
-    'rolls back',
-    { demoted: 'a', hasPrimaries: true, streamWait: waitFor('rollback') },
-    { phase: 'catchingUp', wait: waitFor('rollback') },
   ],
   [
     'has caught up, but is not reached',

@@ -47,7 +47,6 @@ class Pair {
   constructor(delayMs = 20) {
     this.view.identify('a');
     this.view.setTopology(topologyOf(1, ['a']));
-    const requestOwner = senderFor(this.b);
     this.cleanup = new Cleanup({
       view: this.view,
       clock: systemClock,
@@ -59,22 +58,18 @@ class Pair {
       sendLocalBatch: batchSenderFor(this.a),
       client: {
         storeOf: () => ({
-          send: (request, callback) => {
-            this.onRequest();
-            // With primaries, owners accept only epoch-fenced writes.
-            const isMerge = request[REQUEST_OPCODE_AT] === OP.MERGE;
-            const isRefused = isMerge && (this.view.hasPrimaries || this.refusesMerges);
-            if (this.reachable && !isRefused) requestOwner(request, callback);
-            else systemTimers.soon(() => callback(undefined));
-          },
+          send: () => expect.fail('all requests to an owner go in batches'),
           sendBatch: (batch) => {
             this.onRequest();
-            if (this.reachable) batchSenderFor(this.b)(batch);
+            // With primaries, owners of earlier releases accept a merge only behind a fence.
+            const isMerge = batch.frame[REQUEST_OPCODE_AT] === OP.MERGE;
+            const lacksFence = this.view.hasPrimaries && batch.fence === undefined;
+            const isRefused = isMerge && (lacksFence || this.refusesMerges);
+            if (this.reachable && !isRefused) batchSenderFor(this.b)(batch);
             else systemTimers.soon(() => batch.done(false));
           },
         }),
       },
-      replicate: (_, change) => expect(this.b.send(change)).toHaveLength(1),
     });
     for (const key of this.keys) this.a.set(key, `${key}, of a`);
     this.a.delete('key 0');
@@ -236,7 +231,7 @@ describe('Cleanup', () => {
     },
   );
 
-  test('replicates to a primary, and drops the key once the primary has it', async () => {
+  test('hands keys over to a primary behind a fence', async () => {
     const pair = new Pair();
     pair.view.setTopology({ ...topologyOf(2, ['a', 'b']), strategy: 'primary-replica' });
     await pair.until(() => pair.held(pair.a).size === pair.owned.length);

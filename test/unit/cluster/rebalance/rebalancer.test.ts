@@ -153,8 +153,15 @@ describe('Rebalancer', () => {
     expect(committed.length).toBeGreaterThan(0);
   });
 
-  test('waits while no previous owner is in sync', () => {
-    const { step, pass, committed, streamed } = rig('primary-replica');
+  test('streams from a demoted master, which may be the last copy of a quorum write', () => {
+    const { step, pass, streamed } = rig('primary-replica');
+    step({ kind: 'setDemoted', id: 'a', demoted: true });
+    pass(5);
+    expect(streamed.sort()).toEqual(['a', 'b']);
+  });
+
+  test('in a chain, waits while no previous owner is in sync', () => {
+    const { step, pass, committed, streamed } = rig('chain');
     step({ kind: 'setDemoted', id: 'a', demoted: true });
     step({ kind: 'setDemoted', id: 'b', demoted: true });
     pass(5);

@@ -62,10 +62,10 @@ class Fixture {
   beforeRequest = (_kind?: string): void => {};
   #monotonicMs = 0;
 
-  constructor(first = configuration) {
+  constructor() {
     const { view } = this;
     view.identify('a');
-    view.setTopology(first);
+    view.setTopology(configuration);
     this.progress.peers.setRunId(this.row, this.b.progress.runId);
     const clock = { nowMs: () => this.a.rig.nowMs, monotonicMs: () => this.#monotonicMs };
     const [, peer] = configuration.target.members;
@@ -137,18 +137,6 @@ class Fixture {
     await waitFor(() => expect(this.repairs.stats.runs).toBe(count));
   }
 }
-
-/** A primary-replica topology, followed by one in which `b` is demoted. */
-const withPrimary: Topology = { ...configuration, strategy: 'primary-replica' };
-const afterDemotion: Topology = {
-  ...withPrimary,
-  version: 2,
-  epoch: 2,
-  target: {
-    ...withPrimary.target,
-    members: withPrimary.target.members.map((one) => ({ ...one, demoted: one.id === 'b' })),
-  },
-};
 
 function isRepaired({ progress, row }: { progress: ReplicationProgress; row: number }): boolean {
   return progress.peers.isRepaired(row, progress.peers.runIdOf(row), GENERATION);
@@ -272,26 +260,4 @@ describe('RepairScheduler', () => {
     await fixture.completed(2);
     expect(fixture.a.versionOf('told to one')).toBe(FIRST_VERSION);
   });
-
-  // The peer responds without knowing that it has been demoted.
-  test.each(['digests', 'the value'])(
-    'accepts nothing from a primary demoted while sending %s',
-    async (last) => {
-      const fixture = new Fixture(withPrimary);
-      fixture.b.merge('late', FIRST_VERSION);
-      // The first walk asks for the changes since the tree.
-      let walks = 0;
-      fixture.beforeRequest = (kind) => {
-        if (last === 'digests' && kind === 'leaves') fixture.view.setTopology(afterDemotion);
-      };
-      fixture.b.shouldDrop = (request) => {
-        if (request[REQUEST_OPCODE_AT] === OP_SCAN && ++walks === 2)
-          fixture.view.setTopology(afterDemotion);
-        return false;
-      };
-      fixture.advance(2_000);
-      await waitFor(() => expect(fixture.repairs.lastRepairOf('b')?.complete).toBe(false));
-      expect(fixture.a.versionOf('late')).toBeUndefined();
-    },
-  );
 });

@@ -26,7 +26,7 @@ test('a successor waits for its hints, except those with future timestamps', () 
     progress: ReplicationProgress.create(1),
     clocks: { minFutureVersion: MIN_FUTURE_VERSION },
     hints,
-    peers: new Map([['b', { sender, hintDispatcher: { abandonBatch() {} }, row: 0 }]]),
+    peers: new Map([['b', { sender, row: 0 }]]),
     fanOut: { pumpPublished() {}, isBlocked: false },
   });
   const record = new Uint8Array(10);

@@ -63,9 +63,9 @@ describe('checkFence', () => {
     ]);
   });
 
-  test('with primaries: rejects writes from a lower epoch', () => {
+  test('with primaries: applies the writes of a lower epoch, but does not confirm them', () => {
     for (const epoch of [3, 4]) expect(outcomeOf(epoch, 'chain')).toEqual([[STATUS.OK], 3]);
-    expect(outcomeOf(2, 'chain')).toEqual([[STATUS.UNAVAILABLE], undefined]);
+    expect(outcomeOf(2, 'chain')).toEqual([[STATUS.UNAVAILABLE], 3]);
   });
 
   test('rejects everything while the topology is unknown', () => {

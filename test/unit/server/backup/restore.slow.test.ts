@@ -104,9 +104,7 @@ describe('a merge into a standby, which owns no key,', () => {
       request: ({ id }, request, _, callback, fence) => {
         const reader = new RequestReader(request);
         reader.next();
-        sent.push(
-          `${Buffer.from(reader.key())} from ${fence && decodeFence(fence)?.from} to ${id}`,
-        );
+        sent.push(`${Buffer.from(reader.key())} in ${fence && decodeFence(fence)?.epoch} to ${id}`);
         const status = statuses[id]?.shift();
         timers.soon(() => callback(status === undefined ? status : ({ status } as ResponseReader)));
       },
@@ -125,7 +123,7 @@ describe('a merge into a standby, which owns no key,', () => {
   test('sends an item to all owners, and does not store it', () => {
     expect(mergeWith({ b: [OK], c: [OK] })).toMatchObject({
       results: [{ restored: 1 }],
-      sent: ['key 0 from a to b', 'key 0 from a to c'],
+      sent: ['key 0 in 1 to b', 'key 0 in 1 to c'],
       stored: 0,
     });
   });
