@@ -50,6 +50,11 @@ export class ReplicationFailover {
     for (const { row } of peers.values()) progress.peers.markDropped(row);
   }
 
+  /** Makes `hasDelivered` cover all writes so far, although the view has not changed. */
+  restartWaits(): void {
+    this.#barriers.clear();
+  }
+
   /** Restarts the wait for a peer after writes for it were dropped. */
   onWritesDropped(id: string): void {
     const barrier = this.#barriers.get(id);

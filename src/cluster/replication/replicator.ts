@@ -362,13 +362,9 @@ export class Replicator {
   async awaitDelivery(timeoutMs: number): Promise<void> {
     const { clock, timers, view, progress, log } = this.#deps;
     const endMs = clock.monotonicMs() + timeoutMs;
-    const applied = new Set<string>();
     this.#tick(true);
-    for (const [id, { sender }] of this.#peers) sender.whenApplied(() => applied.add(id));
-    const lacksWrites = (id: string): boolean =>
-      (!applied.has(id) && this.#peers.get(id)?.sender.idle === false) ||
-      (!progress.clocks.isSkewExceeded &&
-        this.#hints.hasBelow(id, this.#deps.clocks.minFutureVersion));
+    this.failover.restartWaits();
+    const lacksWrites = (id: string): boolean => !this.failover.hasDelivered(id, view.generation);
     const lagging = (): string[] =>
       view.inSyncPeerIds.filter(
         (id) => view.isAlive(id) && progress.peers.canAcknowledge(id) && lacksWrites(id),
