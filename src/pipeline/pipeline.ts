@@ -37,6 +37,7 @@ import { CopyBuffer } from './requestStats/pendingRequests.js';
 import type { FailedRequest, RequestRecorder } from './requestStats/recorder.js';
 import type { Protocol } from './requestStats/requestTable.js';
 import { RequestTracker, type TrackerDeps } from './requestStats/requestTracker.js';
+import { LOCAL_ROUTER, type Router } from './router.js';
 import {
   FrameCall,
   type FrameCallback,
@@ -83,6 +84,8 @@ export class Pipeline {
   /** For the Redis port, which runs commands and transactions itself where it can. */
   readonly engineOptions: EngineOptions;
   readonly turns: FairQueue;
+  /** In a cluster, `buildPipeline` replaces it with the stage that routes requests. */
+  router: Router = LOCAL_ROUTER;
   readonly #executor: Executor;
   readonly #computed: ComputedWrites;
   readonly #batches: BatchApplier;
@@ -100,8 +103,6 @@ export class Pipeline {
   /** The response stages in order, followed by the session. */
   readonly #responsePath: Deliver[] = [toSession];
   #localClient: LocalClient | undefined;
-  /** The stage that routes requests, if there is one. */
-  #router: Stage | undefined;
   /** The stage that waits for the data log, if there is one. */
   #logStage: Stage | undefined;
   /** The stage that gives writes to the kernel, if the node has a log or can have peers. */
@@ -139,8 +140,8 @@ export class Pipeline {
       else pacer.partsWritten?.(session, id, proceed);
     };
     const routes: ComputedWritesDeps['routes'] = {
-      generation: () => this.routeGeneration,
-      refresh: () => this.#router?.refreshRoutes?.(),
+      generation: () => this.router.routeGeneration,
+      refresh: () => this.router.refreshRoutes(),
       reroute: (session) => this.#reroute(session),
     };
     const shared = { ...deps, executor, onCalled, turns: this.turns, work: this.#work };
@@ -160,7 +161,6 @@ export class Pipeline {
     this.#stages.push(stage);
     if (stage.executed !== undefined) this.#executedHooks.push(stage.executed.bind(stage));
     if (stage.directAccess !== undefined) this.#accessHooks.push(stage.directAccess.bind(stage));
-    if (stage.directAccessTo !== undefined) this.#router = stage;
     if (stage.whenLogged !== undefined) this.#logStage = stage;
     if (stage.handOver !== undefined) this.#handOverStage = stage;
     if (stage.confirmDirect !== undefined) this.#confirmingStages.push(stage);
@@ -237,12 +237,12 @@ export class Pipeline {
 
   /**
    * Like `submit`, for CALLs without a level, a deadline or fields, in a session without a
-   * `protocol`. Under this `routeGeneration`, `directAccessTo` has named `peer` for all of them.
+   * `protocol`. Under this generation of its routes, the router has named `peer` for all of them.
    * The frame must not change until each has its response.
    */
   submitForPeer(session: Session, frame: Uint8Array, peer: Member, generation: number): void {
     const allowed = authorize(session, frame);
-    if (!allowed || this.#router?.relayCalls?.(session, allowed, peer, generation)) return;
+    if (!allowed || this.router.relayCalls(session, allowed, peer, generation)) return;
     const local = this.#runRequestStages(session, allowed);
     if (local !== undefined) this.submitLocal(session, local);
   }
@@ -263,27 +263,6 @@ export class Pipeline {
     let access: number = DIRECT.all;
     for (const accessOf of this.#accessHooks) access &= accessOf(session, nowMs);
     return access;
-  }
-
-  /** See `Stage`, like the next ones. */
-  directAccessTo(session: Session, key: Uint8Array): number | Member {
-    return this.#router?.directAccessTo?.(session, key) ?? DIRECT.all;
-  }
-
-  slotsAround(slot: number): readonly [from: number, to: number] {
-    return this.#router?.slotsAround?.(slot) ?? [slot, slot + 1];
-  }
-
-  hasCurrentCopy(slot: number): boolean {
-    return this.#router?.hasCurrentCopy?.(slot) ?? false;
-  }
-
-  get indirectDatabases(): number {
-    return this.#router?.indirectDatabases ?? 0;
-  }
-
-  get routeGeneration(): number | undefined {
-    return this.#router?.routeGeneration;
   }
 
   /** Wakes the log and the replicator. */

@@ -1,5 +1,4 @@
 /** The interface between the request pipeline and the features that plug into it. */
-import type { Member } from '../topology/topology.js';
 import type { Session } from './sessions/session.js';
 
 /**
@@ -19,23 +18,6 @@ export interface Stage {
    * `DIRECT` bits: those that it would now pass on unchanged, with their responses. Default: all.
    */
   directAccess?(session: Session, nowMs: number): number;
-  /** Like `directAccess`, for a stored key's slot; or the peer that runs all its requests. */
-  directAccessTo?(session: Session, key: Uint8Array): number | Member;
-  /** The routing slots `[from, to)` around one, for which `directAccessTo` has the same result. */
-  slotsAround?(slot: number): readonly [from: number, to: number];
-  /** See `Pipeline.submitForPeer`. Returns false if the calls have to be routed one by one. */
-  relayCalls?(session: Session, frame: Uint8Array, peer: Member, generation: number): boolean;
-  /**
-   * For a session with `mayReadLocally`, after `directAccess`: whether it may read this node's copy
-   * of a routing slot that a peer runs, unless it is writing to that slot.
-   */
-  hasCurrentCopy?(slot: number): boolean;
-  /** The mask of the databases in which no command may run directly now. */
-  readonly indirectDatabases?: number;
-  /** Changes whenever a result of `directAccessTo` may have. */
-  readonly routeGeneration?: number;
-  /** Brings `routeGeneration` up to date with the view and the lease. */
-  refreshRoutes?(): void;
   /**
    * Returns the requests of the frame that go on to the next stage, if any. With `isEarlier`, the
    * frame is routed again (`Pipeline.reroute`), and later requests already wait for other nodes.

@@ -193,7 +193,7 @@ function addRouting(
   pipeline.use(() => ({
     request: (session, frame) => rejectIncompleteScans(scanDeps, session, frame),
   }));
-  const { readYourWrites } = pipeline.use(
+  const coordinator = pipeline.use(
     () =>
       new Coordinator({
         ...cluster,
@@ -214,6 +214,8 @@ function addRouting(
         callLocalFrame: pipeline.callLocalFrame.bind(pipeline),
       }),
   );
+  pipeline.router = coordinator;
+  const { readYourWrites } = coordinator;
   pipeline.use((next) => ({
     response(session, responses, closeCode) {
       const { tokenState } = session;

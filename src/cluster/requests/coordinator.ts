@@ -22,6 +22,7 @@
 import { copyInto } from '../../base/byteRanges.js';
 import type { Timer } from '../../base/timers.js';
 import type { Pipeline } from '../../pipeline/pipeline.js';
+import type { Router } from '../../pipeline/router.js';
 import { FrameQueue } from '../../pipeline/sessions/frameQueue.js';
 import type { Session } from '../../pipeline/sessions/session.js';
 import { DIRECT, type Stage } from '../../pipeline/stage.js';
@@ -113,7 +114,7 @@ interface RoutedFrame {
   readonly nowMs: number;
 }
 
-export class Coordinator implements Stage {
+export class Coordinator implements Stage, Router {
   readonly #deps: CoordinatorDeps;
   readonly readYourWrites: ReadYourWrites;
   readonly #dispatcher: Dispatcher;

@@ -53,7 +53,7 @@ export interface ComputedWritesDeps extends CallRunnerDeps {
   /** A node loads it at the first call. A simulation cannot wait for that, and passes the class. */
   readonly callRunner: CallRunnerClass | { load(): Promise<CallRunnerClass> };
   readonly turns: FairQueue;
-  /** See `Stage.routeGeneration` and `Pipeline.reroute`. */
+  /** See `Router.routeGeneration` and `Pipeline.reroute`. */
   readonly routes: {
     generation(): number | undefined;
     refresh(): void;

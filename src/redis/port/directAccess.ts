@@ -4,6 +4,7 @@
  */
 import { isInMask, storedKey } from '../../base/databases.js';
 import { slotOfName } from '../../base/slot.js';
+import type { Router } from '../../pipeline/router.js';
 import { type Confirm, DIRECT } from '../../pipeline/stage.js';
 import { STATUS } from '../../protocol/status.js';
 import type { CallLimits } from '../../security/callLimits.js';
@@ -41,6 +42,7 @@ export class DirectAccess implements ServeOptions {
   nowMs = 0;
   readonly #client: Client;
   readonly #engine: Engine;
+  readonly #router: Router;
   /** `DIRECT` bits: what the pipeline allows. */
   #access = 0;
   #uncharged = 0;
@@ -59,6 +61,7 @@ export class DirectAccess implements ServeOptions {
   constructor(client: Client, engine: Engine) {
     this.#client = client;
     this.#engine = engine;
+    this.#router = client.host.thread.pipeline.router;
   }
 
   /** Whether commands could all run directly once the session's earlier requests have run. */
@@ -85,10 +88,11 @@ export class DirectAccess implements ServeOptions {
     this.#updateLocalReads();
     this.#access = pipeline.directAccess(this.#client.session, this.nowMs);
     this.#engine.setUnsharded(view.unsharded);
-    this.#engine.setRoutes(pipeline.routeGeneration);
+    const { routeGeneration } = this.#router;
+    this.#engine.setRoutes(routeGeneration);
     const { session, host } = this.#client;
-    if (session.keysInParts === 0) this.#generation = pipeline.routeGeneration;
-    const isCurrent = this.#generation === pipeline.routeGeneration && host.hasPeers;
+    if (session.keysInParts === 0) this.#generation = routeGeneration;
+    const isCurrent = this.#generation === routeGeneration && host.hasPeers;
     this.#hasOldParts = session.keysInParts > 0 && !(isCurrent && this.#access === DIRECT.all);
     this.work = WORK_SLICE;
     this.#uncharged = 0;
@@ -144,8 +148,8 @@ export class DirectAccess implements ServeOptions {
     const client = this.#client;
     const { session, transaction } = client;
     const { principal } = session;
-    const { pipeline, view } = client.host.thread;
-    if (isInMask(pipeline.indirectDatabases, client.database)) this.suspend();
+    const { view } = client.host.thread;
+    if (isInMask(this.#router.indirectDatabases, client.database)) this.suspend();
     const isQueuing = transaction.queued !== undefined;
     const isNew = transaction.watched === undefined && !transaction.hasErrors;
     const hasRole = principal instanceof ClientPrincipal;
@@ -182,8 +186,7 @@ export class DirectAccess implements ServeOptions {
   }
 
   mayReadCopy(slot: number): boolean {
-    const { session, host } = this.#client;
-    return host.thread.pipeline.hasCurrentCopy(slot) && !session.isWriting(slot);
+    return this.#router.hasCurrentCopy(slot) && !this.#client.session.isWriting(slot);
   }
 
   hasScript({ input, inputView }: Workspace, isSha: boolean, at: number, end: number): boolean {
@@ -256,12 +259,11 @@ export class DirectAccess implements ServeOptions {
   }
 
   #learnSlot({ bytes, keyAt, keyEnd, slot }: Omit<Routed, 'count'>): void {
-    const { session, host, database } = this.#client;
+    const { session, database } = this.#client;
     const key = storedKey(database, bytes.subarray(keyAt, keyEnd));
-    const { pipeline } = host.thread;
-    const access = pipeline.directAccessTo(session, key);
+    const access = this.#router.directAccessTo(session, key);
     // Each unknown slot stops `serve`, and every change of the routes makes all of them unknown.
-    const [from, to] = pipeline.slotsAround(slot);
+    const [from, to] = this.#router.slotsAround(slot);
     const isRelayed = typeof access === 'object';
     const byte = isRelayed ? SLOT.RELAYED : SLOT.KNOWN | modeOf(access);
     this.#engine.current.bytes.fill(byte, W.SLOTS + from, W.SLOTS + to);

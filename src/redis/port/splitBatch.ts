@@ -205,7 +205,7 @@ class SplitBatch {
     if (this.#parts === undefined) return undefined;
     const { host, session, database } = this.#client;
     const key = storedKey(database, bytes.subarray(at, end));
-    const peer = host.thread.pipeline.directAccessTo(session, key);
+    const peer = host.thread.pipeline.router.directAccessTo(session, key);
     if (typeof peer === 'number') return undefined;
     let part = this.#parts.get(peer);
     if (part === undefined || part.slots.length === PART_KEYS || part.keyBytes > PART_KEY_BYTES) {

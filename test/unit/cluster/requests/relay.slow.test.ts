@@ -467,8 +467,8 @@ describe('calls that are relayed in batches', () => {
     const sendRead = (): void => {
       const frame = concat(Array.from({ length: 1 + random.below(6) }, nextCall));
       node.pipeline.directAccess(client, 0);
-      const peer = node.pipeline.directAccessTo(client, Buffer.from(keys[0] as string));
-      const generation = node.pipeline.routeGeneration as number;
+      const peer = node.pipeline.router.directAccessTo(client, Buffer.from(keys[0] as string));
+      const generation = node.pipeline.router.routeGeneration as number;
       if (isBatched && typeof peer === 'object')
         node.pipeline.submitForPeer(client, frame, peer, generation);
       else node.pipeline.submit(client, frame);

@@ -253,9 +253,9 @@ function directCommands(generated: GeneratedNode): Shortcut {
     const key = generated.pick(KEYS);
     const isRead = generated.oneIn(2);
     const access = pipeline.directAccess(session, generated.deps.clock.nowMs());
-    if (access === DIRECT.none || isInMask(pipeline.indirectDatabases, databaseOf(key)))
+    if (access === DIRECT.none || isInMask(pipeline.router.indirectDatabases, databaseOf(key)))
       return undefined;
-    const ofSlot = pipeline.directAccessTo(session, key);
+    const ofSlot = pipeline.router.directAccessTo(session, key);
     if (typeof ofSlot === 'object' || !(access & ofSlot & (isRead ? DIRECT.reads : DIRECT.writes)))
       return undefined;
     return generated.requestOf(session, { opcode: isRead ? wire.OP_READ_CALL : wire.OP_CALL }, key);

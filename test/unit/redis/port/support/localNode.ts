@@ -4,6 +4,7 @@ import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
 import { expect, onTestFinished } from 'vitest';
 import { MIB } from '../../../../../src/base/sizes.js';
+import { LOCAL_ROUTER } from '../../../../../src/pipeline/router.js';
 import type { Limits } from '../../../../../src/pipeline/sessions/limits.js';
 import { COUNTER, increment } from '../../../../../src/pipeline/sharedState.js';
 import { DIRECT } from '../../../../../src/pipeline/stage.js';
@@ -55,7 +56,10 @@ export function newNode(harness = new PipelineHarness(1, MIB, 1024)): PipelineHa
       else session.send(responseMessage({ id, opcode, status }));
     }
   };
-  pipeline.directAccessTo = (_, key) => (statusNamed(key) === undefined ? DIRECT.all : DIRECT.none);
+  pipeline.router = {
+    ...LOCAL_ROUTER,
+    directAccessTo: (_, key) => (statusNamed(key) === undefined ? DIRECT.all : DIRECT.none),
+  };
   const ticks = setInterval(() => {
     timers.runUntilIdle();
     timers.advance(1);
