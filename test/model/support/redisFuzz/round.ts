@@ -348,10 +348,14 @@ export class Round {
     return outcome;
   }
 
-  /** Even a failed write deletes a key that it misses, because a log may still have its value. */
+  /**
+   * Even a failed write deletes a key that it misses, because a log may still have its value. So
+   * does one that is refused for a later key.
+   */
   #hasDeletedEvicted(staged: Buffer[], outcome: number): boolean {
     const driver = this.#driver;
-    if (outcome !== FAILED || driver.engine.row.category !== 'write') return false;
+    const hasFailed = outcome === FAILED || outcome === OUTCOME.REFUSED;
+    if (!hasFailed || driver.engine.row.category !== 'write') return false;
     if (this.#feeds.length === 0) return false;
     const changes = driver.stagedChanges();
     const added = changes.filter((change) => !staged.some((old) => old.equals(change)));
