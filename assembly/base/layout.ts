@@ -127,6 +127,9 @@ export const H_SLOT_KEYS_AT: u32 = 200;
 export const H_LOCK_SPINS: u32 = 204;
 /** The due times of `table/dueFields.ts`, or 0. */
 export const H_DUE_FIELDS_AT: u32 = 208;
+/** Written by the host: see `storedBytesMax` and `feedWindowBytes`. */
+export const H_STORED_BYTES_MAX: u32 = 212;
+export const H_FEED_WINDOW_BYTES: u32 = 216;
 
 /**
  * Shared words, grouped by cache line. `docs/internals/store.md#threads` has the rules. The first
@@ -405,7 +408,10 @@ export let tableAt: u32 = 0;
 export let tableBuckets: u32 = 0;
 export let tableEnd: u32 = 0;
 export let storeAt: u32 = 0;
+/** The largest value that a client may write. A longer collection is copied in parts. */
 export let valueBytesMax: u32 = 0;
+/** The largest value or element from a log, a peer or a backup. The buffers have room for it. */
+export let storedBytesMax: u32 = 0;
 export let policy: u32 = 0;
 export let promotion: u32 = 0;
 /** The item limit, 0 = none. */
@@ -420,6 +426,8 @@ export let childrenMax: u32 = 0;
 export let inboxBytes_: u32 = 0;
 export let outboxBytes_: u32 = 0;
 export let feedBytes_: u32 = 0;
+/** The front of a ring, which is all that the values of clients use: see `feed.ts`. */
+export let feedWindowBytes: u32 = 0;
 export let inboxAt_: u32 = 0;
 export let outboxAt_: u32 = 0;
 export let feedAt_: u32 = 0;
@@ -472,6 +480,7 @@ export function readGeometry(n: u32): void {
   tableEnd = tableAt + tableBuckets * BUCKET_BYTES;
   storeAt = load<u32>(H_STORE_AT);
   valueBytesMax = load<u32>(H_VALUE_BYTES_MAX);
+  storedBytesMax = max<u32>(load<u32>(H_STORED_BYTES_MAX), valueBytesMax);
   policy = load<u32>(H_POLICY);
   promotion = load<u32>(H_PROMOTION);
   itemsMax = load<u32>(H_ITEMS_MAX);
@@ -494,6 +503,7 @@ function readBuffers(n: u32): void {
   inboxBytes_ = load<u32>(H_INBOX_BYTES);
   outboxBytes_ = load<u32>(H_OUTBOX_BYTES);
   feedBytes_ = load<u32>(H_FEED_BYTES);
+  feedWindowBytes = readOrDefault(H_FEED_WINDOW_BYTES, feedBytes_);
   inboxAt_ = load<u32>(H_BUFFERS_AT) + n * (inboxBytes_ + outboxBytes_ + feedBytes_);
   outboxAt_ = inboxAt_ + inboxBytes_;
   feedAt_ = outboxAt_ + outboxBytes_;

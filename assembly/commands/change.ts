@@ -5,13 +5,15 @@
  * record, which names the exact state that it applies to. Peers and recovery apply such a record
  * with the same code.
  */
-import { PAGES_PER_SEGMENT, packedBytesMax, valueBytesMax } from "../base/layout";
+import { PAGES_PER_SEGMENT, packedBytesMax, storedBytesMax, valueBytesMax } from "../base/layout";
 import { STATUS_BEHIND, STATUS_NO_SPACE, STATUS_OK, STATUS_TOO_LARGE } from "../base/wire";
 import { WORK_BUDGET, chargeBudget } from "../base/workBudget";
 import { survivorReserve } from "../memory/allocator";
 import { ITEM_LOCATED, ITEM_MERGED, itemExpiryMs } from "../memory/item";
 import { valueLength } from "../memory/itemStatus";
+import { PACKED_HEADER_BYTES } from "../memory/packed";
 import { needSegments, pagesNeeded } from "../memory/pendingItem";
+import { isTree } from "../memory/treeNode";
 import { recordIssued } from "../memory/version";
 import { EDIT_HEADER_BYTES, fitsFeed, isFeedEnabled } from "../table/feed";
 import { fitsAsTree } from "../collection/build";
@@ -19,8 +21,8 @@ import {
   elementCount, isTreeOpen, openCollection, packInScratch, packedLength,
 } from "../collection/collection";
 import {
-  applyOperations, isChanged, largeOperandBytes, lengthLimit, operationCount, operationsAt,
-  operationsEnd,
+  applyOperations, isChanged, largeOperandBytes, largestOperand, lengthLimit, operationCount,
+  operationsAt, operationsEnd,
 } from "../collection/operations";
 import { packedAt, passCost } from "../collection/packedCollection";
 import {
@@ -59,7 +61,7 @@ export function change(hash: u64, at: u32, length: u32, kind: u32, expiry: u64, 
   expiryMs = expiry;
   recordVersion = version;
   edited = current;
-  if (!isTreeOpen || !mayChangeTree(kind, length)) return changePacked(hash);
+  if (!isTreeOpen || !mayChangeTree(kind, length, isRecord())) return changePacked(hash);
   beginUpdate(hash, survivorReserve());
   const status = applyOperations(u32.MAX_VALUE);
   chargeBudget(operationCount * 4);
@@ -92,20 +94,30 @@ function abortWith(result: u32): u32 {
   return result;
 }
 
+/**
+ * The longest value or edit that the operations may put into one record. The limit of clients does
+ * not apply to a peer's record, or to an element that a node with a higher limit has taken.
+ */
+export function recordedBytesMax(isRecord: bool = false): u32 {
+  const isStored = isRecord || PACKED_HEADER_BYTES + largestOperand > valueBytesMax;
+  return isStored ? storedBytesMax : valueBytesMax;
+}
+
 /** Whether so many bytes of operations fit in one record, in the feed and in a peer's frame. */
-export function fitsEditRecord(keyBytes: u32, bytes: u32): bool {
-  return bytes <= operationBytesMax() && fitsFeed(keyBytes, EDIT_HEADER_BYTES + bytes);
+export function fitsEditRecord(keyBytes: u32, bytes: u32, isRecord: bool = false): bool {
+  return bytes <= operationBytesMax(recordedBytesMax(isRecord))
+    && fitsFeed(keyBytes, EDIT_HEADER_BYTES + bytes);
 }
 
 /** Has room for the largest element with its code and its index. */
-export function operationBytesMax(): u32 {
-  return max<u32>(valueBytesMax + 1, OPERATION_BYTES_MIN);
+export function operationBytesMax(elementBytesMax: u32 = valueBytesMax): u32 {
+  return max<u32>(elementBytesMax + 1, OPERATION_BYTES_MIN);
 }
 
 /** Whether the record fits, and the tree either fits in the arena or may have no packed form. */
-export function mayChangeTree(kind: u32, keyBytes: u32): bool {
+export function mayChangeTree(kind: u32, keyBytes: u32, isRecord: bool = false): bool {
   const bytes = operationsEnd - operationsAt;
-  if (!fitsEditRecord(keyBytes, bytes)) return false;
+  if (!fitsEditRecord(keyBytes, bytes, isRecord)) return false;
   return packedLength() + bytes > valueBytesMax
     || fitsAsTree(kind, keyBytes, packedLength() + largeOperandBytes, elementCount());
 }
@@ -122,8 +134,14 @@ function isRecord(): bool {
   return recordVersion != 0;
 }
 
+/** A packed value that has come from a node with a higher limit may stay as long as it is. */
+function packedLengthMax(): u32 {
+  const stored: u32 = current == 0 || isTree(current) ? 0 : valueLength(current);
+  return max<u32>(recordedBytesMax(isRecord()), stored);
+}
+
 function changePacked(hash: u64): u32 {
-  if (packedLength() > valueBytesMax) return REFUSED | STATUS_TOO_LARGE;
+  if (packedLength() > packedLengthMax()) return REFUSED | STATUS_TOO_LARGE;
   packInScratch(scratchAt());
   const cost = u64(operationCount) * passCost();
   if (isRecord() && operationCount > 1 && cost > PACKED_COST_MAX) return REFUSED | STATUS_BEHIND;
@@ -141,7 +159,7 @@ function checkLength(): u32 {
   const length = packedLength();
   const lengthBefore: u32 = current == 0 ? 0 : valueLength(current);
   if (length > max<u32>(lengthLimit, lengthBefore)) return STATUS_TOO_LARGE;
-  if (!isTreeOpen) return checkFits(keyLength, length);
+  if (!isTreeOpen) return checkFits(keyLength, length, packedLengthMax());
   return exceedsShare(type, keyLength, lengthBefore) ? STATUS_NO_SPACE : STATUS_OK;
 }
 

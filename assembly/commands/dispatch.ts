@@ -189,7 +189,7 @@ function run(op: u32, hash: u64, permissions: u32): u32 {
   switch (op) {
     case OP_GET:
       return has(FLAG_USAGE) ? readNotice(hash) : has(FLAG_OFFER) ? offer(hash) : get(hash);
-    case OP_SET: return set(hash);
+    case OP_SET: return set(hash, permissions);
     case OP_DELETE: return remove(hash);
     case OP_TOUCH: return touch(hash);
     case OP_INCR: return incr(hash);

@@ -9,7 +9,7 @@
  * arriving, `stepwiseBuild.ts` may use it.
  */
 import {
-  H_HAS_TREES, L_COMMITTED_DRAFT, L_TEXT, laneAt, packedBytesMax, valueBytesMax,
+  H_HAS_TREES, L_COMMITTED_DRAFT, L_TEXT, laneAt, packedBytesMax, storedBytesMax,
 } from "../base/layout";
 import {
   PART_HEADER_BYTES, STATUS_BAD_REQUEST, STATUS_NO_SPACE, STATUS_TOO_LARGE,
@@ -150,7 +150,7 @@ function appendElements(packed: u32, end: u32): u32 {
   for (let n: u32 = 0; n < elements && updateResult == UPDATE_OK; n++) {
     const next = parseElement(type, at, end);
     if (next == 0) return REFUSED | STATUS_BAD_REQUEST;
-    if (PACKED_HEADER_BYTES + next - at > valueBytesMax) return REFUSED | STATUS_TOO_LARGE;
+    if (PACKED_HEADER_BYTES + next - at > storedBytesMax) return REFUSED | STATUS_TOO_LARGE;
     if (!appendToTree(at, next - at)) return REFUSED | STATUS_BAD_REQUEST;
     freeReplacedNodes(false);
     at = next;

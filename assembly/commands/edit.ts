@@ -1,7 +1,7 @@
 /** The MERGE of an edit record of `change.ts`, or of a renewal (`renewal.ts`). */
 import { COUNTER_MERGE_ERROR, COUNTER_MERGE_MISS, COUNTER_MERGE_OK, count } from "../base/counters";
 import { databaseOf } from "../base/database";
-import { valueBytesMax } from "../base/layout";
+import { storedBytesMax } from "../base/layout";
 import {
   FIELD_BYTES, FLAG_NO_VALUE, FLAG_VERSION, RESPONSE_VERSION, STATUS_BAD_REQUEST, STATUS_BEHIND,
   STATUS_CORRUPT, STATUS_EXISTS, STATUS_OK, STATUS_TOO_LARGE,
@@ -72,7 +72,7 @@ function isRenewal(): bool {
 function checkOperations(): u32 {
   const isValid = readOperations(kind(), valueAt + EDIT_HEADER_BYTES, valueAt + valueLength);
   if (!isValid) return STATUS_BAD_REQUEST;
-  return PACKED_HEADER_BYTES + largestOperand > valueBytesMax ? STATUS_TOO_LARGE : STATUS_OK;
+  return PACKED_HEADER_BYTES + largestOperand > storedBytesMax ? STATUS_TOO_LARGE : STATUS_OK;
 }
 
 function applyRenewal(hash: u64, version: u64): u32 {

@@ -8,7 +8,7 @@
  */
 import { COUNTER_MERGE_ERROR, COUNTER_MERGE_MISS, COUNTER_MERGE_OK } from "../base/counters";
 import { databaseOf } from "../base/database";
-import { H_UNDELIVERED_UNTIL, tierMinBytes } from "../base/layout";
+import { H_UNDELIVERED_UNTIL, storedBytesMax, tierMinBytes } from "../base/layout";
 import { PERMISSION_REMOTE, PERMISSION_STREAM } from "../base/permissions";
 import {
   FLAG_BASE, FLAG_CURSOR, FLAG_DIGEST, FLAG_EDIT_RECORD, FLAG_LOCATION, FLAG_NO_VALUE, FLAG_RANK,
@@ -53,7 +53,7 @@ import { writePart } from "./writePart";
 export function merge(hash: u64): u32 {
   if (has(FLAG_EDIT_RECORD)) return mergeEdit(hash);
   if (isPart(kind())) return writePart(hash);
-  let fit = checkFits(keyLength, valueLength);
+  let fit = checkFits(keyLength, valueLength, storedBytesMax);
   if (fit == STATUS_OK && has(FLAG_BASE) && !has(FLAG_NO_VALUE)) fit = checkRenewed();
   if (fit != STATUS_OK) return finishWith(COUNTER_MERGE_ERROR, fit);
   const version = field(FLAG_VERSION);

@@ -1,5 +1,7 @@
 /** SET: stores a value, subject to the request's preconditions. */
 import { COUNTER_SET_ERROR, COUNTER_SET_MISS, COUNTER_SET_OK, count } from "../base/counters";
+import { storedBytesMax, valueBytesMax } from "../base/layout";
+import { COMMAND_MERGE } from "../base/permissions";
 import {
   FLAG_IF_ABSENT, FLAG_IF_PRESENT, FLAG_KEEP_TTL, FLAG_RETURN_OLD, FLAG_VERSION, FLAG_WITH_META,
   STATUS_NOT_FOUND, STATUS_OK, STATUS_VERSION_MISMATCH, STATUS_WRONG_TYPE,
@@ -20,8 +22,10 @@ import {
 const CONDITIONAL_FLAGS: u32 = FLAG_VERSION | FLAG_IF_ABSENT | FLAG_IF_PRESENT | FLAG_KEEP_TTL
   | FLAG_RETURN_OLD;
 
-export function set(hash: u64): u32 {
-  const fit = checkFits(keyLength, valueLength);
+/** A restore has no limit but the node's, and a peer has checked the SET of its own client. */
+export function set(hash: u64, permissions: u32): u32 {
+  const isOfClient = (permissions & (1 << COMMAND_MERGE)) == 0;
+  const fit = checkFits(keyLength, valueLength, isOfClient ? valueBytesMax : storedBytesMax);
   if (fit != STATUS_OK) return finishWith(COUNTER_SET_ERROR, fit);
   beginWrite();
   let isBlind = !has(CONDITIONAL_FLAGS);

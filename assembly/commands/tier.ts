@@ -14,6 +14,7 @@
 import {
   COUNTER_MERGE_MISS, COUNTER_MERGE_OK, COUNTER_TIER_DROPPED, COUNTER_TIER_PROMOTED, count,
 } from "../base/counters";
+import { storedBytesMax } from "../base/layout";
 import {
   FLAG_BASE, FLAG_DIGEST, FLAG_LOCATION, FLAG_VERSION, STATUS_NOT_FOUND, STATUS_OK,
 } from "../base/wire";
@@ -75,7 +76,7 @@ export function locate(hash: u64): u32 {
 
 /** Brings a value back into memory. The policy treats it as a new insert. */
 export function promote(hash: u64): u32 {
-  if (checkFits(keyLength, valueLength) != STATUS_OK) return finish(false);
+  if (checkFits(keyLength, valueLength, storedBytesMax) != STATUS_OK) return finish(false);
   const pool = poolForNew(hash);
   while (true) {
     lookUp(hash, keyAt, keyLength);

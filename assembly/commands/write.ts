@@ -118,8 +118,8 @@ export function reviveExpired(): void {
 }
 
 /** Returns STATUS_OK if such an item can ever fit the arena and its feed. */
-export function checkFits(keyLength: u32, length: u32): u32 {
-  if (length > valueBytesMax) return STATUS_TOO_LARGE;
+export function checkFits(keyLength: u32, length: u32, lengthMax: u32 = valueBytesMax): u32 {
+  if (length > lengthMax) return STATUS_TOO_LARGE;
   const fit = fitsArena(keyLength, length);
   return fit == STATUS_OK && !fitsFeed(keyLength, length) ? STATUS_NO_SPACE : fit;
 }

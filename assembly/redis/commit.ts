@@ -12,7 +12,7 @@ import {
   COUNTER_DELETE_MISS, COUNTER_DELETE_OK, COUNTER_SET_OK, COUNTER_TOUCH_OK, count,
 } from "../base/counters";
 import {
-  L_DECIDED, RECORD_HEADER_BYTES, feedBytes_, lane, laneAt, leafBytesMax, packedBytesMax,
+  L_DECIDED, RECORD_HEADER_BYTES, lane, laneAt, leafBytesMax, packedBytesMax, storedBytesMax,
   segmentShift, tierMinBytes,
 } from "../base/layout";
 import { readOnlyStatus } from "../base/readOnly";
@@ -34,7 +34,7 @@ import { isStub } from "../memory/stub";
 import { isOversized, isTree } from "../memory/treeNode";
 import { readClearVersion, versionOfTouch } from "../memory/version";
 import { markCommit, unmarkCommit } from "../table/consistentCut";
-import { EDIT_HEADER_BYTES, feedFreeBytes, recordedLength } from "../table/feed";
+import { EDIT_HEADER_BYTES, checkCommitFits, recordedLength } from "../table/feed";
 import {
   awaitUnlocked, awaitWriters, beginKeyWrite, beginLocking, endKeyWrite, endLocking, isLocking,
   lockOf, tryLock, unlock,
@@ -113,7 +113,7 @@ export function storeValue(
   hash: u64, keyAt: u32, keyLength: u32, kind: u32, at: u32, length: u32, expiryMs: u64,
 ): u32 {
   if (!ASC_NO_ASSERT) assertLookedUp(keyAt, keyLength);
-  const fit = checkFits(keyLength, length);
+  const fit = checkFits(keyLength, length, storedBytesMax);
   if (fit != STATUS_OK) return REFUSED | fit;
   if (!mayStore(hash)) return KEY_LOCKED;
   const version = nextVersion(hash);
@@ -340,7 +340,8 @@ export function prepareCommit(hasSlack: bool): u32 {
     const item = (entry.state & IS_WHOLE) != 0 || isEdit(entry) ? entry.item : base;
     const length: u32 = item == 0 ? 0 : valueLength(item);
     if (readOnlyStatus != STATUS_OK) return endWith(readOnlyStatus);
-    const fit = item != 0 && isOversized(item) ? STATUS_OK : checkFits(entry.keyLength, length);
+    const fit = item != 0 && isOversized(item) ? STATUS_OK
+      : checkFits(entry.keyLength, length, storedBytesMax);
     if (fit != STATUS_OK) return endWith(fit);
     // A tree that has become small is recorded whole.
     const hasEditRecord = (entry.state & IS_WHOLE) == 0 && isTree(item) && length > packedBytesMax;
@@ -361,11 +362,9 @@ export function prepareCommit(hasSlack: bool): u32 {
       hasSlack = false;
     }
   }
-  // Records do not wrap, so the end of the ring can waste almost one.
-  recordBytes += largestRecord;
-  if (feedFreeBytes() >= 0 && recordBytes > u64(feedFreeBytes())) {
-    return recordBytes > feedBytes_ ? endWith(STATUS_NO_SPACE) : OUTCOME_WAIT;
-  }
+  const feedStatus = checkCommitFits(recordBytes, largestRecord);
+  if (feedStatus == STATUS_NO_SPACE) return endWith(feedStatus);
+  if (feedStatus != STATUS_OK) return OUTCOME_WAIT;
   const room = isExclusive || newBytes == 0 ? OUTCOME_DONE : checkMemory(newBytes);
   if (room != OUTCOME_DONE) return room;
   let result = CONFLICT;

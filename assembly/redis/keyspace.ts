@@ -11,7 +11,7 @@ import { COUNTER_GET_MISS, COUNTER_GET_OK, count } from "../base/counters";
 import { PREFIX_BYTES, PREFIX_MARK, prefixLength } from "../base/database";
 import {
   FEED_LOG, FEED_PEERS, H_ALWAYS_DURABLE, H_FEED_CONSUMERS, packedBytesMax, pageBytes, pageShift,
-  valueBytesMax,
+  storedBytesMax, valueBytesMax,
 } from "../base/layout";
 import { readOnlyStatus } from "../base/readOnly";
 import { STATUS_OK, TYPE_EXPIRING_HASH, TYPE_SIBLINGS, TYPE_STREAM } from "../base/wire";
@@ -30,7 +30,7 @@ import { PACKED_HEADER_BYTES, hasScores, isCollection } from "../memory/packed";
 import { PAGE_LIST_HEADER } from "../memory/pages";
 import { isInStagingArea, releaseTemporary } from "../memory/stagingArea";
 import { isStub, stubLength } from "../memory/stub";
-import { HEAD_BYTES, isTree } from "../memory/treeNode";
+import { HEAD_BYTES, isOversized, isTree } from "../memory/treeNode";
 import { nowMs } from "../memory/version";
 import { EVENTS_ALL, EVENTS_GENERIC } from "../table/events";
 import { isIncomplete } from "../table/incompleteDatabases";
@@ -59,7 +59,9 @@ import {
 import { addPart, buildPart, openDraft } from "./drafts";
 import { waitIfLocked } from "./editLocks";
 import { notify, notifyChange, raisesEvents, resetEventName } from "./events";
-import { collectionBytesLimit, editBytesLimit, isInScope, valueBytesLimit } from "./limits";
+import {
+  collectionBytesLimit, editBytesLimit, isInScope, storedBytesLimit, valueBytesLimit,
+} from "./limits";
 import {
   OUTCOME_BUILDING, OUTCOME_CONFLICT, OUTCOME_ON_DISK, OUTCOME_REFUSED, REFUSAL_KEY,
 } from "./outcome";
@@ -90,6 +92,8 @@ declare function fetch(keyAt: u32, keyLength: u32, version: u64, to: u32, length
 
 export const WRONG_TYPE = "WRONGTYPE Operation against a key holding the wrong kind of value";
 const KEY_BYTES_MAX: u32 = 0xffff;
+/** More than an element adds to each argument that it is made from. */
+const ARGUMENT_OVERHEAD_BYTES: u32 = 32;
 /** The work of one attempt at `copyOversized`, which covers at most about 1 MiB. */
 const COPY_STEP_WORK: u32 = 4 * WORK_SLICE;
 
@@ -355,10 +359,16 @@ function fetchValue(): void {
   setItem(stagedEntry(), item = copy, IS_WHOLE);
 }
 
+/** Whether the open key is in this arena, and can only be copied in parts. */
+@inline
+export function isOversizedTree(): bool {
+  return foreignArena < 0 && isOversized(item);
+}
+
 /** The offset of the open key's value. It may be in scratch space, until another key is opened. */
 export function value(): u32 {
   if (!exists) return scratchAt();
-  if (length() > valueBytesMax) failTooLarge();
+  if (isOversizedTree()) failTooLarge();
   if (foreignArena >= 0) {
     if (word(W_FOREIGN + FOREIGN_DATA_LENGTH) != length()) ask(GET_VALUE, 0, 0, 0, 0);
     return scratchAt();
@@ -452,10 +462,14 @@ export function writeAsTouch(write: () => void): void {
   if (isFirst) stagedEntry().state |= IS_TOUCH;
 }
 
-/** Replaces the selected key by a value. An expiry that has passed removes the key. */
-export function put(valueKind: u32, at: u32, bytes: u32, expiry: u64): void {
+/**
+ * Replaces the selected key by a value. An expiry that has passed removes the key. The limit of
+ * clients does not apply to the copy of a stored value.
+ */
+export function put(valueKind: u32, at: u32, bytes: u32, expiry: u64, isCopy: bool = false): void {
   beginWriting();
-  if (bytes > valueBytesLimit() && !mayBeOversized(valueKind, bytes)) failTooLarge();
+  const limit = isCopy ? storedBytesLimit() : valueBytesLimit();
+  if (bytes > limit && !mayBeOversized(valueKind, bytes)) failTooLarge();
   // Their contexts are valid for one key only.
   if (valueKind == TYPE_SIBLINGS) fail(WRONG_TYPE);
   if (expiry - 1 < nowMs) {
@@ -527,7 +541,8 @@ function putValue(valueKind: u32, at: u32, bytes: u32, expiry: u64): void {
   if (foreignArena >= 0) {
     ask(PUT, valueKind, at, bytes, expiry);
   } else if (isStaging) {
-    const staged = bytes <= valueBytesMax ? stageValue(valueKind, at, bytes)
+    const isWhole = bytes <= valueBytesMax || !isCollection(valueKind);
+    const staged = isWhole ? stageValue(valueKind, at, bytes)
       : stageOversized(stagedEntry(), valueKind, at, bytes);
     setItem(stagedEntry(), staged, IS_WRITTEN | IS_WHOLE);
     entry.expiryMs = expiry;
@@ -657,10 +672,11 @@ export function removeIfMissed(): void {
  */
 export function edit(type: u32, at: u32, bytes: u32): void {
   beginWriting();
+  const sentBytes = PACKED_HEADER_BYTES + bytes > valueBytesMax ? commandBytes() : 0;
   if (foreignArena < 0) {
-    editValue(type, at, bytes);
+    editValue(type, at, bytes, sentBytes);
   } else {
-    ask(EDIT, type, at, bytes, 0);
+    ask(EDIT, type, at, bytes, sentBytes);
     addedCount = word(W_FOREIGN + FOREIGN_ADDED);
     removedCount = word(W_FOREIGN + FOREIGN_REMOVED);
     editedCount = word(W_FOREIGN + FOREIGN_COUNT);
@@ -676,13 +692,22 @@ function editCost(type: u32, bytes: u32): u32 {
   return (4 * operationCount + (bytes >> 7)) << u32(hasScores(type));
 }
 
-function editValue(type: u32, at: u32, bytes: u32): void {
+/** No element that is made from the command's arguments is longer than this. */
+function commandBytes(): u64 {
+  let bytes: u64 = 0;
+  for (let n: u32 = 0; n < argumentCount; n++) bytes += argumentLength(n) + ARGUMENT_OVERHEAD_BYTES;
+  return bytes;
+}
+
+/** An element above `sentBytes` has been stored before, so the limit of clients does not apply. */
+function editValue(type: u32, at: u32, bytes: u32, sentBytes: u64): void {
   if (!ASC_NO_ASSERT) assert(at + bytes <= scratchAt() || at >= scratchEnd());
   waitIfLocked(hash);
   if (!isCollectionOpen) openContents(type, false);
   isCollectionOpen = false;
   if (!readOperations(type, at, at + bytes)) unreachable();
-  if (PACKED_HEADER_BYTES + largestOperand > valueBytesMax) failTooLarge();
+  const limit = largestOperand > sentBytes ? storedBytesMax : valueBytesMax;
+  if (PACKED_HEADER_BYTES + largestOperand > limit) failTooLarge();
   const isFew = operationCount <= PACKED_OPERATIONS_MAX
     || (isTreeOpen && isWorthEditing(type, keyLength));
   if (isStaging || !isFew) {
@@ -731,8 +756,9 @@ function ask(operation: u32, option: u32, at: u32, bytes: u32, expiry: u64): voi
 
 /**
  * Serves a request for the key in W_FOREIGN within the running transaction. `option` is the access
- * of an OPEN, or the kind of the `bytes` in scratch space. The work is bounded by the size of one
- * value, and is charged where the command runs.
+ * of an OPEN, or the kind of the `bytes` in scratch space. For an EDIT, `expiry` is the `sentBytes`
+ * of `editValue`. The work is bounded by the size of one value, and is charged where the command
+ * runs.
  */
 export function serveForeignKey(
   operation: u32, option: u32, keyBytes: u32, keyHash: u64, bytes: u32, expiry: u64,
@@ -751,7 +777,7 @@ export function serveForeignKey(
   if (operation == EDIT) memory.copy(operations = temporary(bytes), scratchAt(), bytes);
   if (operation != PUT && operation < REMOVE) find(operation == OPEN ? option : AGAIN);
   if (operation == PUT) putValue(option, scratchAt(), bytes, expiry);
-  else if (operation == EDIT) editValue(option, operations, bytes);
+  else if (operation == EDIT) editValue(option, operations, bytes, expiry);
   else if (operation == OPEN_TREE) openContents(option, false);
   else if (operation == EXPIRE) setExpiry(expiry);
   else if (operation == REMOVE) removeValue();

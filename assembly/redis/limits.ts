@@ -9,7 +9,7 @@
  * asks at each use.
  */
 import { sameBytes } from "../base/bytes";
-import { valueBytesMax } from "../base/layout";
+import { storedBytesMax, valueBytesMax } from "../base/layout";
 import { TYPE_STREAM } from "../base/wire";
 import { database, hasMode, word, workspace } from "./context";
 import { REFUSAL_CATEGORY, REFUSAL_DENIED_COMMAND, REFUSAL_KEY, REFUSAL_KEY_SIZE } from "./outcome";
@@ -27,6 +27,11 @@ const PREFIXES_AT: u32 = 20;
 @inline
 export function valueBytesLimit(): u32 {
   return hasMode(MODE_LIMITS) ? min<u32>(word(VALUE_BYTES), valueBytesMax) : valueBytesMax;
+}
+
+/** The limit for a value that a client has not sent, such as that of a renamed key. */
+export function storedBytesLimit(): u32 {
+  return min<u32>(collectionBytesLimit(), storedBytesMax);
 }
 
 /** Unlike the node's limit, that of a role applies to a whole collection. */

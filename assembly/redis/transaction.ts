@@ -43,7 +43,7 @@ import {
 } from "../collection/treeUpdate";
 import { cleanIncrementally } from "../eviction/cleaner";
 import { clearQuotaSweepPause } from "../eviction/sweep";
-import { exceedsShare, fitsEditRecord } from "../commands/change";
+import { exceedsShare, fitsEditRecord, recordedBytesMax } from "../commands/change";
 import { REFUSED, openCurrent, scratchEnd, statusOfResult } from "../commands/collectionAccess";
 import { draft, findDraft, isDraftOf } from "../commands/draft";
 import { get } from "../commands/get";
@@ -475,7 +475,10 @@ export function editEntry(entry: Entry, type: u32): void {
   // Only an edit record or a draft can describe a longer value.
   if (packedLength() > valueBytesMax) {
     const bytes = entry.operationBytes + operationsEnd - operationsAt;
-    if (isEdit ? !fitsEditRecord(entry.keyLength, bytes) : !isTreeOpen) failTooLarge();
+    const fitsWhole = packedLength() <= max<u32>(recordedBytesMax(), wasTree ? 0 : lengthBefore);
+    if (isEdit ? !fitsEditRecord(entry.keyLength, bytes) : !isTreeOpen && !fitsWhole) {
+      failTooLarge();
+    }
     if (!isEdit) checkDraftUnused(entry);
     if (exceedsShare(type, entry.keyLength, lengthBefore)) refuseWithStatus(STATUS_NO_SPACE);
   }

@@ -28,6 +28,10 @@
  * Records never wrap: a FILLER record pads the end of the ring, also when an empty ring restarts at
  * its front.
  *
+ * A ring has room for the largest value that a peer may send, but the memory plan has only its
+ * front, the window. So the ring also restarts at the end of the window, unless a record is too
+ * large for that, and the pages behind it stay untouched.
+ *
  * A record is written before its change is applied and published afterwards, so no change lacks a
  * record. If the ring is full the write is deferred without being applied. L_FEED_PREPARED tells
  * `recoverLane` where the record of a thread that died in between ends. That record is published if
@@ -40,9 +44,11 @@ import { CLEAR_ALL, databaseOf } from "../base/database";
 import {
   FEED_KEYS_ONLY, FEED_LOG, FEED_PEERS, FEED_WATCH, H_FEED_CONSUMERS, H_TICKET, L_CACHE_RECORDS,
   L_EDITED, L_FEED_HEAD, L_FEED_PEERS_TAIL, L_FEED_PREPARED, L_FEED_TAIL, RECORD_HEADER_BYTES,
-  feedAt_, feedBytes_, feedRing, laneAt, laneBlock,
+  feedAt_, feedBytes_, feedRing, feedWindowBytes, laneAt, laneBlock,
 } from "../base/layout";
-import { ENCODING_PART, STATUS_OK, TYPE_SIBLINGS } from "../base/wire";
+import {
+  ENCODING_PART, STATUS_BUSY, STATUS_NO_SPACE, STATUS_OK, TYPE_SIBLINGS,
+} from "../base/wire";
 import { isBeyondHorizon } from "../memory/expiryHorizon";
 import { hashKey, hashOfItem } from "../memory/hash";
 import {
@@ -110,6 +116,8 @@ let batchConsumers: u32 = 0;
 /** The origin of the next record. */
 let origin: u32 = 0;
 let tiedVersion: u64 = 0;
+/** Whether the first record of the running commit starts at the front of the ring. */
+let restartsCommit: bool = false;
 
 @inline
 export function readFeedConsumers(): void {
@@ -171,11 +179,22 @@ export function fitsFeed(keyLength: u32, length: u32): bool {
   return !isFeedEnabled || recordBytes(keyLength, recordedLength(length)) <= feedBytes_ / 2;
 }
 
-/** The free bytes of this lane's ring, or -1 if writes are not published. */
-export function feedFreeBytes(): i32 {
-  if (atomic.load<u32>(H_FEED_CONSUMERS) == 0) return -1;
+/**
+ * Returns STATUS_OK if the ring has room for the records of a commit, STATUS_BUSY if it will have,
+ * and otherwise STATUS_NO_SPACE.
+ */
+export function checkCommitFits(recordBytes: u64, largestRecord: u32): u32 {
+  restartsCommit = false;
+  if (atomic.load<u32>(H_FEED_CONSUMERS) == 0) return STATUS_OK;
+  // Records do not wrap, so the end of the ring can waste almost one.
+  const bytes = recordBytes + largestRecord;
+  const limit = largestRecord > feedWindowBytes / 2 ? feedBytes_ : feedWindowBytes;
+  if (bytes > limit) return STATUS_NO_SPACE;
   const head = load<u32>(laneAt, L_FEED_HEAD);
-  return feedBytes_ - min<u32>(head - slowerTail(head), feedBytes_);
+  const at = head & (feedBytes_ - 1);
+  restartsCommit = at >= feedWindowBytes && bytes <= at;
+  const filler = restartsCommit ? feedBytes_ - at : 0;
+  return u64(head - slowerTail(head)) + filler + bytes <= feedBytes_ ? STATUS_OK : STATUS_BUSY;
 }
 
 /** Whether this lane has a record that it has neither published nor dropped. */
@@ -187,14 +206,15 @@ export function hasPreparedRecord(): bool {
  * Reserves `bytes` for a record; returns its offset, or 0 if a consumer is too far behind.
  *
  * An empty ring restarts at its front, so while consumers keep up only the front is used and it
- * stays in the CPU cache. It does not during a commit, which relies on `feedFreeBytes`.
+ * stays in the CPU cache. It does not during a commit, which relies on `checkCommitFits`.
  */
 function reserveRecord(bytes: u32, isOfDurable: bool): u32 {
   if (!ASC_NO_ASSERT) assert(!hasPreparedRecord());
   let head = load<u32>(laneAt, L_FEED_HEAD);
   const tail = slowerTail(head);
   const at = head & (feedBytes_ - 1);
-  const restarts = head == tail && at >= FEED_FRONT_BYTES && bytes <= at && !isLocking;
+  const restarts = isLocking ? restartsCommit && at >= feedWindowBytes
+    : bytes <= at && (at + bytes > feedWindowBytes || (head == tail && at >= FEED_FRONT_BYTES));
   const filler = restarts || at + bytes > feedBytes_ ? feedBytes_ - at : 0;
   if (head - tail + filler + bytes > feedBytes_) {
     count(COUNTER_FEED_DEFERRED);
@@ -354,6 +374,7 @@ export function writeClear(target: u32, version: u64): void {
 @inline
 export function publishRecord(): void {
   if (!isFeedEnabled) return;
+  restartsCommit = false;
   atomic.store<u32>(laneAt, load<u32>(laneAt, L_FEED_PREPARED), L_FEED_HEAD);
   endDurableWrite();
 }

@@ -140,6 +140,8 @@ export class Arena {
     const arena = new Arena(handle, core);
     arena.headerWord('H_WORKSPACES_AT')[0] = workspacesAt(geometry);
     arena.headerWord('H_LARGE_STAGING_BYTES')[0] = geometry.largeStagingBytes;
+    arena.headerWord('H_STORED_BYTES_MAX')[0] = geometry.maxStoredBytes;
+    arena.headerWord('H_FEED_WINDOW_BYTES')[0] = geometry.feedWindowBytes;
     if (geometry.feedBytes > 0) placeEvictionWatermarks(arena);
     if (geometry.feedBytes > 0 && options.countsSlots)
       arena.headerWord('H_SLOT_KEYS_AT')[0] = arena.#sortAreaAt + SORT_AREA_BYTES;

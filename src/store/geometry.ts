@@ -67,11 +67,15 @@ const CACHE_LINE_BYTES = 64;
 
 /** Sizes that do not depend on `memoryBytes`. */
 interface BufferSizes {
+  /** The limits of clients. */
   readonly maxValueBytes: number;
   readonly maxFrameBytes: number;
+  /** The limit of logs, peers and backups, for which the buffers have room. */
+  readonly maxStoredBytes: number;
   readonly inboxBytes: number;
   readonly outboxBytes: number;
   readonly feedBytes: number;
+  readonly feedWindowBytes: number;
   readonly largeStagingBytes: number;
   /** Total size of everything outside the store. */
   readonly overheadBytes: number;
@@ -94,6 +98,8 @@ export interface GeometryOptions {
   readonly lanes: number;
   /** Maximum value size. Default 16 MiB. */
   readonly maxValueBytes?: number | undefined;
+  /** Maximum size of a merged or restored value. By default and at least `maxValueBytes`. */
+  readonly maxStoredBytes?: number | undefined;
   /** Chosen by the core by default. */
   readonly segmentBytes?: number | undefined;
   /**
@@ -101,6 +107,8 @@ export interface GeometryOptions {
    * feeds. While publishing is on, items larger than half the ring are rejected.
    */
   readonly feedBytes?: number | undefined;
+  /** The front of each ring, which is all that records of at most half this size touch. */
+  readonly feedWindowBytes?: number | undefined;
   /** Records omit values, so the rings can be small, but only `watch` can consume them. */
   readonly keysOnlyFeeds?: boolean | undefined;
   /** Counts the keys of each slot, for `Lane.countKeys`. Only with feeds. */
@@ -139,8 +147,10 @@ function computeBufferSizes({ lanes, ...options }: GeometryOptions): BufferSizes
   checkInteger('the memory size', options.memoryBytes, 1, Number.MAX_SAFE_INTEGER);
   if (segmentBytes !== 0) checkSegmentBytes(segmentBytes);
   const maxFrameBytes = maxFrameBytesFor(maxValueBytes);
-  const inboxBytes = alignUp(BATCH_BYTES + maxFrameBytes + INBOX_SLACK_BYTES);
-  const outboxBytes = alignUp(BATCH_BYTES + maxValueBytes + OUTBOX_SLACK_BYTES);
+  const maxStoredBytes = Math.max(maxValueBytes, options.maxStoredBytes ?? 0);
+  const feedWindowBytes = Math.min(feedBytes, ringBytes(options.feedWindowBytes ?? feedBytes));
+  const inboxBytes = alignUp(BATCH_BYTES + maxFrameBytesFor(maxStoredBytes) + INBOX_SLACK_BYTES);
+  const outboxBytes = alignUp(BATCH_BYTES + maxStoredBytes + OUTBOX_SLACK_BYTES);
   const bufferBytes = lanes * (inboxBytes + outboxBytes + feedBytes);
   const sharedPeerBytes = EVICTION_WATERMARK_BYTES + DIGESTS_BYTES + SORT_AREA_BYTES;
   const peerBytes = feedBytes > 0 ? sharedPeerBytes + lanes * NOTICE_BUFFER_BYTES : 0;
@@ -150,8 +160,8 @@ function computeBufferSizes({ lanes, ...options }: GeometryOptions): BufferSizes
   const dueBytes = options.hasEvents ? 2 * 8 * EXPIRY_RANGES : 0;
   const overheadBytes =
     bufferBytes + peerBytes + slotBytes + dueBytes + engineBytes + CONTROL_BYTES;
-  const buffers = { inboxBytes, outboxBytes, feedBytes, largeStagingBytes };
-  return { maxValueBytes, maxFrameBytes, ...buffers, overheadBytes };
+  const buffers = { inboxBytes, outboxBytes, feedBytes, feedWindowBytes, largeStagingBytes };
+  return { maxValueBytes, maxFrameBytes, maxStoredBytes, ...buffers, overheadBytes };
 }
 
 /** The workspaces and the large staging area come last, before the control area. */

@@ -14,6 +14,7 @@
  * `message…` fields to describe the current one.
  */
 
+import { maxFrameBytes } from '../base/frameLimit.js';
 import { Futex } from '../base/futex.js';
 import { SLOTS } from '../base/slot.js';
 import { u16At, u32At } from '../protocol/bytes.js';
@@ -168,6 +169,8 @@ export class Lane implements StoreLane {
   readonly #instantiate: () => Core;
   readonly #words: Uint32Array<SharedArrayBuffer>;
   readonly #inboxAt: number;
+  /** Small frames do not fill the inbox beyond this, and so leave its other pages untouched. */
+  readonly #batchLimit: number;
   readonly #feedHeadWord: number;
   readonly #inboxLimit: number;
   readonly #outboxAt: number;
@@ -198,6 +201,10 @@ export class Lane implements StoreLane {
     this.#core.attach(index);
     this.#inboxAt = this.#core.inboxAt() >>> 0;
     this.#inboxLimit = this.#inboxAt + (this.#core.inboxBytes() >>> 0);
+    const maxValueBytes = this.#words[core.constant('H_VALUE_BYTES_MAX') / 4] as number;
+    const maxStoredBytes = this.#words[core.constant('H_STORED_BYTES_MAX') / 4] as number;
+    const extraBytes = Math.max(0, maxFrameBytes(maxStoredBytes) - maxFrameBytes(maxValueBytes));
+    this.#batchLimit = this.#inboxLimit - extraBytes;
     this.#outboxAt = this.#core.outboxAt() >>> 0;
     this.pendingReadsAt = this.#core.pendingReadsAt() >>> 0;
     this.#feedHeadWord = (this.#core.feedHeadAt(index) >>> 0) / 4;
@@ -232,7 +239,11 @@ export class Lane implements StoreLane {
 
   /** The largest frame `push` would currently accept. */
   get freeBytes(): number {
-    return Math.max(0, this.#inboxLimit - this.#inboxEnd - DESCRIPTOR_BYTES);
+    return Math.max(0, this.#pushLimit - this.#inboxEnd - DESCRIPTOR_BYTES);
+  }
+
+  get #pushLimit(): number {
+    return this.queuedBytes > BATCH_BYTES ? this.#batchLimit : this.#inboxLimit;
   }
 
   /** Outbox bytes written by the last `execute`, including descriptors. */
@@ -247,7 +258,7 @@ export class Lane implements StoreLane {
   push(connection: number, permissions: number, arrivalMs: number, bytes: Uint8Array): boolean {
     const at = this.#inboxEnd;
     const end = at + DESCRIPTOR_BYTES + padded(bytes.length);
-    if (end > this.#inboxLimit) return false;
+    if (end > this.#batchLimit && end > this.#pushLimit) return false;
     const words = this.#words;
     const word = at >>> 2;
     words[word] = connection;

@@ -92,7 +92,7 @@ function restore(): void {
   selectKey(1, WRITE);
   // A restore has no events for strings either, which it merges.
   silenceWrites();
-  put(type, argumentAt(4), argumentLength(4), expiry);
+  put(type, argumentAt(4), argumentLength(4), expiry, true);
   replyOk();
 }
 

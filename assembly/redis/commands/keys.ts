@@ -1,7 +1,7 @@
 /** The commands on keys of any type. */
 import { DATABASES } from "../../base/database";
 import { parseNumber } from "../../base/decimal";
-import { packedBytesMax, valueBytesMax } from "../../base/layout";
+import { packedBytesMax } from "../../base/layout";
 import {
   TYPE_EXPIRING_HASH, TYPE_HASH, TYPE_LIST, TYPE_MASK, TYPE_SET, TYPE_SORTED_SET, TYPE_STREAM,
 } from "../../base/wire";
@@ -10,8 +10,8 @@ import { SYNTAX_ERROR, areSameArguments, integerArgument, isWord } from "../argu
 import { database } from "../context";
 import { notify, silenceWrites } from "../events";
 import {
-  AGAIN, READ, WRITE, copyOversized, expiryMs, footprint, isAbsentEverywhere, kind, length, open,
-  put, remove, selectKey, value,
+  AGAIN, READ, WRITE, copyOversized, expiryMs, footprint, isAbsentEverywhere, isOversizedTree,
+  kind, length, open, put, remove, selectKey, value,
 } from "../keyspace";
 import { argumentCount } from "../parser";
 import { appendText, fail, replyInteger, replyNull, replyOk } from "../reply";
@@ -87,14 +87,14 @@ function copyKey(replaces: bool): bool {
   if (!replaces && open(2, WRITE)) return false;
   open(1, AGAIN);
   silenceWrites();
-  if (length() > valueBytesMax) {
+  if (isOversizedTree()) {
     copyOversized(2);
     return true;
   }
   const at = value();
   const bytes = length();
   selectKey(2, WRITE);
-  put(kind, at, bytes, expiryMs);
+  put(kind, at, bytes, expiryMs, true);
   return true;
 }
 

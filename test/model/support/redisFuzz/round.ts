@@ -96,7 +96,11 @@ export class Round {
     // A small staging area makes each allocation fail at some time.
     const stagingBytes = this.#inputs.pick([8 * MIB, 1024, 4096, 32_768]) + 8 * random.below(64);
     const limits = this.#hasLimits ? this.#limits() : undefined;
-    this.#driver = new Driver({ ...options, hasEvents: seed % 4 < 2 }, limits, stagingBytes);
+    // Some stores get values from a peer with a higher limit.
+    const { maxValueBytes: maxStoredBytes } = options;
+    const sizes = { maxStoredBytes, maxValueBytes: maxStoredBytes / (seed % 7 < 2 ? 4 : 1) };
+    const hasEvents = seed % 4 < 2;
+    this.#driver = new Driver({ ...options, ...sizes, hasEvents }, limits, stagingBytes);
     const { store } = this.#driver.rig;
     if (options.feedBytes) store.publish(true);
     this.#feeds = options.feedBytes ? [0, 1].flatMap((lane) => store.openFeeds(lane)) : [];
@@ -163,7 +167,7 @@ export class Round {
 
   #set(database: number, name: string, value: Uint8Array, encoding = 0): void {
     const { rig } = this.#driver;
-    if (value.length > rig.store.geometry.maxValueBytes) return;
+    if (value.length > rig.store.geometry.maxStoredBytes) return;
     const request = { key: storedKey(database, bytesOf(name)), value, encoding };
     // A peer's record, or a client's request.
     if (this.#inputs.oneIn(2)) rig.call({ ...request, op: OP.SET });
