@@ -205,6 +205,8 @@ export interface ClusterConfig {
 
 /** The memory of the whole process, and the node's limits for each kind of queue. */
 export interface ProcessBudget {
+  /** The largest value for whose passage through all lanes there is memory. */
+  readonly maxStoredBytes: number;
   /** The container's limit, or else the machine's memory. */
   readonly limitBytes: number;
   /** The lowest limit that the settings fit in. */
@@ -322,8 +324,10 @@ export interface Config {
   readonly hasHitRatioCurve: boolean;
   /** At most one for each database. */
   readonly quotas?: readonly Quota[];
-  /** Maximum value size. */
+  /** Maximum size of a value that a client sends. */
   readonly maxValueBytes: number;
+  /** Maximum size of a value from the data log, a peer or a backup. It follows the memory. */
+  readonly maxStoredBytes: number;
   /** Directory of the data log. Without it, nothing is persisted. */
   readonly dataDir?: string;
   readonly fsync: FsyncPolicy;
@@ -380,6 +384,11 @@ export function feedBytes(maxValueBytes: number, keysOnly = false): number {
   // The largest record must fit in half the ring, whose size is a power of two.
   const bytes = Math.max(MIN_FEED_BYTES, 2 * (maxValueBytes + FEED_MARGIN_BYTES));
   return 2 ** Math.ceil(Math.log2(bytes));
+}
+
+/** The largest value that fits the same ring as one of `valueBytes`. */
+export function largestValueOfFeed(valueBytes: number): number {
+  return feedBytes(valueBytes) / 2 - FEED_MARGIN_BYTES;
 }
 
 /** Size of one thread's inbox, outbox, read notices and feed, rounded up. */

@@ -30,7 +30,7 @@ import { toRemoteConfigs } from './remoteSettings.js';
 import { toJwtConfig } from './securitySettings.js';
 import { defaultOf, getSetting, SETTING_NAMES, type SettingName, type Values } from './settings.js';
 import { toTlsConfig } from './tlsSettings.js';
-import { advertisedGossipPort, mayGossip, RULES, type Rule } from './validation.js';
+import { advertisedGossipPort, fitStoredBytes, mayGossip, RULES, type Rule } from './validation.js';
 import { type Environment, isPlaceholder } from './variables.js';
 
 export function formatValue({ name, value }: EffectiveSetting): string {
@@ -253,6 +253,7 @@ function toConfig(values: Values, budget: ProcessBudget): Omit<Config, 'settings
     hasHitRatioCurve: values['hit-ratio-curve'],
     ...optional('quotas', parseQuotas(values.quota, values.memory)),
     maxValueBytes: values['max-value'],
+    maxStoredBytes: fitStoredBytes(values, budget),
     ...optional('dataDir', values['data-dir']),
     fsync: values.fsync,
     onDiskFull: values['on-disk-full'],

@@ -6,6 +6,9 @@
  *
  * Items, runtime and lanes have fixed sizes. The queues share the rest, and each kind has its own
  * response to being full. docs/operating/sizing.md lists them.
+ *
+ * The lanes are planned for `max-value`. A larger value from a log, a peer or a backup touches
+ * further pages of their buffers, which come from the part of the rest that has no share.
  */
 import {
   DEFAULT_MAX_VALUE_BYTES,
@@ -14,7 +17,13 @@ import {
   WORKSPACE_BYTES,
 } from '../base/frameLimit.js';
 import { formatSize, GIB, MIB } from '../base/sizes.js';
-import { type Config, feedBytes, laneBytes, type ProcessBudget } from './config.js';
+import {
+  type Config,
+  feedBytes,
+  laneBytes,
+  largestValueOfFeed,
+  type ProcessBudget,
+} from './config.js';
 import type { Machine } from './machine.js';
 
 /** Node itself and the main thread's heap, with the buffers of gossip, repair and migration. */
@@ -75,6 +84,17 @@ export function eventRingBytes(limitBytes: number): number {
   return clamp(2 ** Math.floor(Math.log2(limitBytes / 256)), MIB, 4 * MIB);
 }
 
+/**
+ * A value above `max-value` may pass through the inbox, the outbox and the feed of each lane. The
+ * feeds do not outgrow those of a large node's default, since their positions have only 32 bits and
+ * every restart of a ring skips its whole size.
+ */
+function maxStoredBytes(maxValueBytes: number, lanes: number, spareBytes: number): number {
+  const affordable = (spareBytes / lanes + 2 * maxValueBytes) / 3;
+  const largest = largestValueOfFeed(Math.max(maxValueBytes, DEFAULT_MAX_VALUE_BYTES));
+  return Math.max(maxValueBytes, floorToMib(Math.min(affordable, largest)));
+}
+
 /** Plans the memory of a node. Settings that do not fit are kept: see `budgetWarning`. */
 export function planMemory(machine: Machine, settings: BudgetSettings = {}) {
   const {
@@ -101,6 +121,8 @@ export function planMemory(machine: Machine, settings: BudgetSettings = {}) {
   const queueBytes = Math.max(minQueueBytes, limitBytes - fixedBytes - FLOOD_BYTES);
   const share = (name: keyof typeof SHARES): number => Math.floor(queueBytes * SHARES[name]);
   const perThread = share('connections') / Math.max(1, threads);
+  const lanes = 1 + threads + Number(settings.hasDataLog ?? false);
+  const spareBytes = Math.min(queueBytes / 2, limitBytes - fixedBytes - minQueueBytes);
   const twoValues = Math.max(2 * maxValueBytes, maxFrameBytes(maxValueBytes));
   return {
     memoryBytes,
@@ -115,6 +137,7 @@ export function planMemory(machine: Machine, settings: BudgetSettings = {}) {
     budget: {
       limitBytes,
       requiredBytes: Math.ceil(fixedBytes + minQueueBytes),
+      maxStoredBytes: maxStoredBytes(maxValueBytes, lanes, spareBytes),
       connectionBytes: share('connections'),
       waitingBytes: share('waiting'),
       forwardingBytes: share('forwarding'),

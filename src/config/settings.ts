@@ -131,7 +131,7 @@ const store = {
   }),
   'max-value': sizeSetting(1024, 512 * MIB, {
     defaultValue: (plan) => plan.maxValueBytes,
-    help: 'maximum size of a value, or of an element of a collection',
+    help: 'maximum size of a value or a collection element that a client writes',
   }),
 };
 

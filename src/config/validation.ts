@@ -5,7 +5,7 @@ import { largeStagingBytes, maxFrameBytes, WORKSPACE_BYTES } from '../base/frame
 import { parseHostPort } from '../base/hosts.js';
 import { formatSize, MIB } from '../base/sizes.js';
 import { checkProtectedMode, isLoopback } from './bindAddress.js';
-import { ARENAS_MAX, laneBytes, PORT_PROTOCOLS } from './config.js';
+import { ARENAS_MAX, laneBytes, PORT_PROTOCOLS, type ProcessBudget } from './config.js';
 import { toDiscoveryConfig } from './discoverySettings.js';
 import { toLogOutputs } from './logSettings.js';
 import { parseQuotas } from './quotas.js';
@@ -23,14 +23,23 @@ const ARENA_BYTES = 65_535 * PAGE_BYTES;
 const ARENA_OVERHEAD_BYTES = 9 * PAGE_BYTES + 4 * MIB;
 
 /** The most item memory in one arena, rounded down to whole MiB. */
-function arenaCapacity(values: Values): number {
+function arenaCapacity(values: Values, maxStoredBytes = values['max-value']): number {
   const hasDataLog = values['data-dir'] !== undefined;
   // One lane each for the main thread, the I/O threads, the data log's jobs and the tier.
   const lanes = 1 + values.threads + (hasDataLog ? 1 : 0) + (values.tier === undefined ? 0 : 1);
-  const lane = laneBytes(values['max-value'], !hasDataLog && !mayGossip(values));
+  const lane = laneBytes(maxStoredBytes, !hasDataLog && !mayGossip(values));
   const engineBytes = lanes * WORKSPACE_BYTES + largeStagingBytes(values['max-value']);
   const bytes = ARENA_BYTES - ARENA_OVERHEAD_BYTES - lanes * lane - engineBytes;
   return Math.max(0, Math.floor(bytes / MIB) * MIB);
+}
+
+/** The budget's limit, unless its buffers would take address space that the items need. */
+export function fitStoredBytes(values: Values, { maxStoredBytes }: ProcessBudget): number {
+  const { memory, 'max-value': maxValueBytes } = values;
+  const arenas = values.arenas || Math.ceil(memory / arenaCapacity(values));
+  let bytes = maxStoredBytes;
+  while (bytes > maxValueBytes && arenas * arenaCapacity(values, bytes) < memory) bytes -= MIB;
+  return Math.max(bytes, maxValueBytes);
 }
 
 /** Every arena must also hold the buffers of all threads. */

@@ -172,7 +172,7 @@ export class DataLog {
     logger.info({ folder, ...stats, tookMs: Math.round(stats.tookMs) }, 'data log loaded');
     if (recovered.rejected > 0) {
       const { rejected } = recovered;
-      logger.warn({ rejected }, 'skipped records that exceed max-value or the available memory');
+      logger.warn({ rejected }, 'skipped records that are too large for the memory of this node');
     }
     return recovered;
   }

@@ -35,10 +35,14 @@ export function storeOptions(config: Config, threads: number): StoreOptions {
   const lanes = laneCount(threads, hasDataLog) + (tier === undefined ? 0 : 1);
   // Without a log or peers only watchers read the feeds, and they get no values.
   const keysOnlyFeeds = !hasDataLog && !config.cluster.gossipEnabled;
-  const rings = feedBytes(config.maxValueBytes, keysOnlyFeeds);
+  const feeds = {
+    feedBytes: feedBytes(config.maxStoredBytes, keysOnlyFeeds),
+    feedWindowBytes: feedBytes(config.maxValueBytes, keysOnlyFeeds),
+    keysOnlyFeeds,
+  };
   // Only DBSIZE in a cluster needs these counts, which cost each insert and removal a CRC.
   const { resp, 'resp-cluster': respCluster } = config.protocolPorts ?? {};
   const countsSlots = config.cluster.gossipEnabled && (resp ?? respCluster) !== undefined;
   const events = { hasEvents: true, eventRingBytes: eventRingBytes(config.budget.limitBytes) };
-  return { ...config, lanes, tier, feedBytes: rings, keysOnlyFeeds, countsSlots, ...events };
+  return { ...config, lanes, tier, ...feeds, countsSlots, ...events };
 }

@@ -9,6 +9,7 @@
  */
 
 import { asBuffer } from '../base/asBuffer.js';
+import { maxFrameBytes } from '../base/frameLimit.js';
 import { invariant } from '../base/invariant.js';
 import { cached } from '../base/memoize.js';
 import { u32At, viewOf } from '../protocol/bytes.js';
@@ -169,7 +170,10 @@ export class BatchApplier implements Stage {
   apply(frame: Uint8Array, callback: BatchCallback, beforeEnd?: BeforeBatchEnd): void {
     if (this.idle) this.#schedule();
     this.#batches.push(
-      batchOf(frame, this.#deps.store.geometry.maxFrameBytes, { callback, beforeEnd }),
+      batchOf(frame, maxFrameBytes(this.#deps.store.geometry.maxStoredBytes), {
+        callback,
+        beforeEnd,
+      }),
     );
   }
 

@@ -289,7 +289,9 @@ export class Executor {
     session.execution.held = true;
     session.execution.queue.push(bytes.slice(), this.#arrivalMs);
     this.#addToBacklog(session);
-    if (session.execution.queue.bytes > this.#deps.maxPipelinedBytes) session.overflow();
+    // A single frame of a peer or a restore may be larger than the limit.
+    const { queue } = session.execution;
+    if (queue.bytes > this.#deps.maxPipelinedBytes && queue.length > 1) session.overflow();
   }
 
   #addToBacklog(session: Session): void {

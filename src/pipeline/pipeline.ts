@@ -50,7 +50,7 @@ import { SessionMemory, type SessionMemoryLimits } from './sessions/sessionMemor
 import type { TokenState } from './sessions/tokenState.js';
 import { COUNTER, increment, type ThreadCounters } from './sharedState.js';
 import { type Confirm, type Deliver, DIRECT, type Stage } from './stage.js';
-import { authorize, filterScans } from './stages/authorization.js';
+import { authorize, filterScans, rejectLargeValues } from './stages/authorization.js';
 import { ComputedWrites, type ComputedWritesDeps } from './stages/computedWrites.js';
 
 export interface PipelineDeps
@@ -90,6 +90,7 @@ export class Pipeline {
   readonly #computed: ComputedWrites;
   readonly #batches: BatchApplier;
   readonly #store: PipelineDeps['store'];
+  readonly #maxValueBytes: number;
   readonly #work: WorkLimits;
   readonly #counters: ThreadCounters;
   readonly #memory: SessionMemory | undefined;
@@ -114,6 +115,7 @@ export class Pipeline {
     this.engineOptions = { ...deps, work: this.#work };
     this.turns = new FairQueue(deps.clock, deps.timers);
     this.#store = deps.store;
+    this.#maxValueBytes = deps.store.geometry.maxValueBytes;
     this.#counters = deps.counters;
     const { recorder } = deps;
     this.#tracking = recorder && {
@@ -229,7 +231,11 @@ export class Pipeline {
     const inbox = tracker && !session.isPeer ? this.#tracking?.inbox : undefined;
     if (tracker) inbox?.onArrival(tracker, frame, this.#executor.tickMs);
     if (inbox) this.showToMonitor(session, frame);
-    const local = this.#runRequestStages(session, authorize(session, frame, isRateCounted));
+    let allowed = authorize(session, frame, isRateCounted);
+    const hasPeers = this.router !== LOCAL_ROUTER;
+    if (allowed !== undefined && allowed.length > this.#maxValueBytes && hasPeers)
+      allowed = rejectLargeValues(session, allowed, this.#maxValueBytes);
+    const local = this.#runRequestStages(session, allowed);
     // The other protocols submit from within deliveries, and expect no response before they return.
     if (local !== undefined) this.submitLocal(session, local, session.protocol === 'websocket');
     inbox?.copyArriving();

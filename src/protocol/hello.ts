@@ -97,7 +97,7 @@ export interface HelloCluster {
 }
 
 /** Encodes the body of a HELLO response. */
-export function encodeHelloResponse(hello: HelloResponse): string {
+export function encodeHelloResponse(hello: PeerHelloResponse): string {
   return JSON.stringify(hello);
 }
 
@@ -125,8 +125,11 @@ function clusterOf(field: unknown): HelloCluster | undefined {
   return { id, number: number as number, name: textOf(name) };
 }
 
+/** Only peers get `maxJoinedFrame`: the most bytes of writes in one frame of `fragments.ts`. */
+export type PeerHelloResponse = HelloResponse & { readonly maxJoinedFrame?: number | undefined };
+
 /** Decodes the body of a HELLO response. Throws `ProtocolError` unless it is a JSON object. */
-export function decodeHelloResponse(text: string): HelloResponse {
+export function decodeHelloResponse(text: string): PeerHelloResponse {
   const fields = parse(text);
   const maxValue = limit(fields.maxValue, DEFAULT_MAX_VALUE_BYTES);
   return {
@@ -135,6 +138,7 @@ export function decodeHelloResponse(text: string): HelloResponse {
     maxKey: limit(fields.maxKey, MAX_KEY_BYTES),
     maxValue,
     maxFrame: limit(fields.maxFrame, maxFrameBytes(maxValue)),
+    maxJoinedFrame: limit(fields.maxJoinedFrame, undefined),
     node: textOf(fields.node),
     boot: textOf(fields.boot),
     run: textOf(fields.run),

@@ -162,8 +162,9 @@ it('recovers them from the log after a crash, and from a backup', async () => {
   const [small, merged] = await start('--max-value', '32kb');
   for (const mode of [['--merge'], []]) {
     const { stdout } = await orlop(['restore', file, '--url', small.url, '--json', ...mode]);
-    expect(JSON.parse(stdout)).toMatchObject({ restored: 5, refused: 1 });
+    expect(JSON.parse(stdout)).toMatchObject({ restored: 6, refused: 0 });
     await expectFilled(merged);
+    expect(await merged.call('LLEN', 'full')).toBe(6 * 5461);
   }
 });
 

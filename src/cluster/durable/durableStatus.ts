@@ -25,7 +25,7 @@ interface TermState {
   readonly isTooLarge: boolean;
 }
 
-const TOO_LARGE = 'a value exceeds its max-value';
+const TOO_LARGE = 'a value exceeds its max-value and its spare memory';
 
 const describeRefusal = (status: number): string =>
   status === STATUS.TOO_LARGE ? TOO_LARGE : statusName(status);

@@ -321,7 +321,8 @@ export class RemoteCluster {
     this.#rejectedWrites++;
     if (clock.monotonicMs() - this.#rejectionLoggedMs < REJECTION_LOG_INTERVAL_MS) return;
     this.#rejectionLoggedMs = clock.monotonicMs();
-    const cause = status === STATUS.TOO_LARGE ? ': the value exceeds its max-value' : '';
+    const cause =
+      status === STATUS.TOO_LARGE ? ': the value exceeds its max-value and its spare memory' : '';
     const message = `a remote cluster permanently rejected a replicated write${cause}`;
     log.warn({ remote, peer, status }, message);
   }

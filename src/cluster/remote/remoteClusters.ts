@@ -26,7 +26,7 @@ export interface ReplicationParts
 export interface RemoteClustersDeps
   extends ReplicationParts,
     Pick<RemoteClusterDeps, 'fetchPeerContacts'> {
-  readonly config: Pick<Config, 'cluster' | 'budget' | 'dataDir' | 'maxValueBytes'>;
+  readonly config: Pick<Config, 'cluster' | 'budget' | 'dataDir' | 'maxStoredBytes'>;
   /** Holds the data directory. Default: the file system. */
   readonly device?: Device | undefined;
 }
@@ -43,12 +43,12 @@ export class RemoteClusters {
 
   constructor(deps: RemoteClustersDeps) {
     this.#deps = deps;
-    const { cluster, budget, dataDir, maxValueBytes } = deps.config;
+    const { cluster, budget, dataDir, maxStoredBytes } = deps.config;
     const { remotes = [], remoteKeyFile } = cluster;
     const shared = {
       ...deps,
       makeLink: deps.makeLink ?? createWebSocketLink,
-      maxValueBytes,
+      maxValueBytes: maxStoredBytes,
       localName: cluster.cluster,
       linkName: `peer of ${cluster.cluster}`,
       location:

@@ -164,7 +164,7 @@ export class RepairOperations {
     const limits = {
       maxSkewMs,
       waitsForRoom,
-      maxValueBytes: this.#deps.store.geometry.maxValueBytes,
+      maxValueBytes: this.#deps.store.geometry.maxStoredBytes,
     };
     const deps = { ...this.#deps, ...this.#storesFor(peer), ...limits };
     const arenas = deps.store.arenas.length;

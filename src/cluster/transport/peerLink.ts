@@ -18,6 +18,7 @@ import { endpointOf, type HostPort } from '../../base/hosts.js';
 import type { Runtime } from '../../base/runtime.js';
 import type { Timer } from '../../base/timers.js';
 import { ProtocolError } from '../../protocol/errors.js';
+import { fragmentsOf } from '../../protocol/fragments.js';
 import { decodeHelloResponse, encodeHello, type HelloResponse } from '../../protocol/hello.js';
 import { requestFrame } from '../../protocol/request.js';
 import { ResponseReader } from '../../protocol/responseReader.js';
@@ -98,7 +99,10 @@ export interface PeerLinkDeps extends Pick<Runtime, 'timers' | 'random'>, Requir
   /** Whether the peer has announced that it may not respond; see `membership/linkMonitor.ts`. */
   readonly isPeerBusy?: () => boolean;
   readonly credentials: PeerCredentials;
-  /** The handshake completed. `send` is valid until `onDown`, and does not keep its argument. */
+  /**
+   * The handshake completed. `send` is valid until `onDown`, and does not keep its argument. The
+   * peer has no room for a request above `maxFrameBytes`, except for a transaction.
+   */
   readonly onUp: (
     send: (frame: Uint8Array) => void,
     run: string | undefined,
@@ -273,10 +277,11 @@ export class PeerLink implements Link {
     // Masking protects proxies from chosen bytes (RFC 6455, 10.3), which encryption already does
     // beyond loopback. Without compression, `ws` queues nothing that these writes could overtake.
     const send = (frame: Uint8Array): void => {
-      if (socket.readyState === WebSocket.OPEN)
+      if (frame.length > hello.maxFrame) for (const fragment of fragmentsOf(frame)) send(fragment);
+      else if (socket.readyState === WebSocket.OPEN)
         writeDirectly(stream, descriptor, [zeroMaskHeader(frame.length), frame]);
     };
-    this.#deps.onUp(send, hello.run, hello.maxFrame);
+    this.#deps.onUp(send, hello.run, hello.maxJoinedFrame ?? hello.maxFrame);
   }
 
   #onClose(socket: WebSocket): void {

@@ -154,7 +154,7 @@ class Loader {
   readonly #renewals: RenewalIndex | undefined;
   readonly #residents: ResidentSet | undefined;
   readonly #hasRanks: boolean;
-  readonly #maxValueBytes: number;
+  readonly #maxStoredBytes: number;
   #onPart: (cursor: RecordCursor) => void = ignore;
   #file: OrderedFile = { number: 0, order: 0, end: 0 };
 
@@ -183,7 +183,7 @@ class Loader {
     this.#renewals = task.renewals && new RenewalIndex(task.renewals);
     this.#residents = task.residents && new ResidentSet(task.residents);
     this.#hasRanks = task.residents?.policy === store.arenas[0]?.headerWord('H_POLICY')[0];
-    this.#maxValueBytes = store.geometry.maxValueBytes;
+    this.#maxStoredBytes = store.geometry.maxStoredBytes;
   }
 
   /** Reads all files twice. Returns the location of any damage. */
@@ -208,7 +208,7 @@ class Loader {
 
   /** For edits and parts, whose elements the store checks. */
   #fitsFrame(bytes: number): boolean {
-    return REQUEST_HEADER_BYTES + 2 * FIELD_BYTES + bytes <= maxFrameBytes(this.#maxValueBytes);
+    return REQUEST_HEADER_BYTES + 2 * FIELD_BYTES + bytes <= maxFrameBytes(this.#maxStoredBytes);
   }
 
   /** Returns the location of any damage in the file. */
@@ -295,7 +295,7 @@ class Loader {
 
   #noteIfLost(cursor: RecordCursor, isExpired: boolean): void {
     const { thread } = this.#task;
-    if (cursor.valueLength > this.#maxValueBytes)
+    if (cursor.valueLength > this.#maxStoredBytes)
       this.#progress.raise(thread, 'largest', cursor.valueLength);
     if (cursor.kind !== 'part' && !isExpired && this.#replayer.isShadowed(cursor))
       this.#progress.add(thread, 'collected', 1);
@@ -320,7 +320,7 @@ class Loader {
     const fits =
       cursor.kind === 'edit'
         ? this.#fitsFrame(cursor.keyLength + valueLength)
-        : valueLength <= this.#maxValueBytes;
+        : valueLength <= this.#maxStoredBytes;
     if (!fits) this.#replayer.rejected++;
     if (fits && cursor.kind === 'edit') this.#replayer.edit(bytes, cursor);
     else if (fits && mode !== 'stubs')

@@ -268,7 +268,7 @@ class Attempt {
   #intactDatabases = 0;
   #scope: Scope | undefined;
   #passes = 0;
-  /** The longest value of a durable database, if that may exceed `max-value`; otherwise 0. */
+  /** The longest value of a durable database, if the store may have refused it; otherwise 0. */
   #largestBytes = 0;
   #sinceMs = 0;
   /** The state of every key written since this time is known. */
@@ -342,7 +342,7 @@ class Attempt {
   }
 
   /**
-   * Throws `InputError` if a durable key is missing because of `max-value`. A large value that has
+   * Throws `InputError` if a durable key is missing because of its size. A large value that has
    * since been overwritten or deleted does not matter.
    */
   async #refuseLostKeys(): Promise<void> {
@@ -350,10 +350,10 @@ class Attempt {
     const lost = await this.#runPass({ ...FULL_RANGE, mode: 'lost' }, files, undefined);
     if (lost === 0 || this.#largestBytes === 0) return;
     const needed = formatSize(2 ** Math.ceil(Math.log2(this.#largestBytes)));
-    const limit = formatSize(this.store.geometry.maxValueBytes);
+    const limit = formatSize(this.store.geometry.maxStoredBytes);
     throw new InputError(
-      `a durable database has values above max-value, which is ${limit} here: set max-value to ` +
-        `${needed} or more. Its default follows the memory of the machine or container.`,
+      `a durable database has values above ${limit}, the most that this node has buffers for: ` +
+        `set max-value to ${needed} or more, and give the node the memory for that`,
     );
   }
 

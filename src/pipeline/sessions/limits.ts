@@ -23,6 +23,8 @@ export interface ThreadBudget extends SessionMemoryLimits {
 export interface Limits {
   readonly maxValueBytes: number;
   readonly maxFrameBytes: number;
+  /** The limit for the frames of peers and restores. Without it, `maxFrameBytes`. */
+  readonly maxStoredFrameBytes?: number;
   /** Open connections of clients, across all threads and ports. Peers and HTTP do not count. */
   readonly maxConnections: number;
   /** Accepted sockets of any kind, across all threads and ports. */
@@ -77,8 +79,14 @@ export const MAX_PENDING_READ_BYTES = 8 * 1024 * 1024;
  * The hard limit of a socket's output buffer, above which the connection is closed. A connection is
  * paused much earlier, but tier reads that are already in progress still deliver.
  */
-export function maxUnreadBytes({ maxBackpressureBytes, maxFrameBytes }: Limits): number {
-  return Math.min(2 ** 32 - 1, maxBackpressureBytes + MAX_PENDING_READ_BYTES + 3 * maxFrameBytes);
+export function maxUnreadBytes(limits: Limits): number {
+  const framesBytes = 2 * limits.maxFrameBytes + maxStoredFrameBytes(limits);
+  return Math.min(2 ** 32 - 1, limits.maxBackpressureBytes + MAX_PENDING_READ_BYTES + framesBytes);
+}
+
+/** The size of a frame with the largest value that the node may have. */
+export function maxStoredFrameBytes(limits: Limits): number {
+  return limits.maxStoredFrameBytes ?? limits.maxFrameBytes;
 }
 
 /** File descriptors reserved for the node itself, including its data log. */
@@ -121,6 +129,7 @@ export function limitsOf(config: Config, threads: number, openFiles: number): Li
   return {
     maxValueBytes: config.maxValueBytes,
     maxFrameBytes: maxFrameBytes(config.maxValueBytes),
+    maxStoredFrameBytes: maxFrameBytes(config.maxStoredBytes),
     maxConnections: Math.min(config.maxConnections, maxClientSockets(sockets)),
     maxSockets: sockets,
     maxPipelinedBytes: config.maxPipelinedBytes,

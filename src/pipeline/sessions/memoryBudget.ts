@@ -11,7 +11,8 @@ const BUDGET_FACTOR = 4;
 const REQUEST_OVERHEAD_BYTES = 1024;
 
 function tryCharge(session: Session, bytes: number, maxWaitingBytes: number): boolean {
-  if (session.forwardedBytes + bytes > BUDGET_FACTOR * maxWaitingBytes) return false;
+  if (session.forwardedBytes + Math.min(bytes, maxWaitingBytes) > BUDGET_FACTOR * maxWaitingBytes)
+    return false;
   const isClient = !session.isPeer && session.principal !== BACKUP;
   if (session.memory?.tryReserve(bytes, isClient) === false) return false;
   session.forwardedBytes += bytes;

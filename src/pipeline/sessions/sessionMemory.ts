@@ -55,7 +55,8 @@ export class SessionMemory {
   /** Reserves memory for a request that waits for other nodes, if there is enough. */
   tryReserve(bytes: number, isClient: boolean): boolean {
     const maxBytes = this.#limits.waitingBytes * (isClient ? 1 : 1 + RESERVED_SHARE);
-    if (this.#reservedBytes + bytes > maxBytes) return false;
+    // A stored value may be larger than the whole limit, so one such request may exceed it.
+    if (this.#reservedBytes + Math.min(bytes, maxBytes / 2) > maxBytes) return false;
     this.#reservedBytes += bytes;
     return true;
   }

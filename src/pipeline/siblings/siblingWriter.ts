@@ -18,6 +18,7 @@ import {
   TYPE_SIBLINGS,
 } from '../../protocol/wire.js';
 import { LOCAL_REPLICA, LOCAL_WRITER } from '../../security/principal.js';
+import type { ArenaGeometry } from '../../store/geometry.js';
 import type { Executor } from '../executor.js';
 import { type LocalClient, UnlimitedClient } from '../sessions/localClient.js';
 import type { Session } from '../sessions/session.js';
@@ -45,10 +46,12 @@ const KEEP_BYTES = 4096;
  */
 const YIELD_BYTES = 4 * 1024 * 1024;
 
+type SizeLimits = Pick<ArenaGeometry, 'maxValueBytes' | 'maxStoredBytes'>;
+
 export class SiblingWriter {
   readonly #executor: Executor;
   readonly #timers: Timers;
-  readonly #maxValueBytes: number;
+  readonly #limits: SizeLimits;
   readonly #replica = new UnlimitedClient(LOCAL_REPLICA);
   readonly #writer = new UnlimitedClient(LOCAL_WRITER);
   /** By key as Latin-1; the first update of each is running. */
@@ -60,10 +63,10 @@ export class SiblingWriter {
   /** Starts the updates that wait for the next tick. */
   readonly #postponed: (() => void)[] = [];
 
-  constructor(executor: Executor, timers: Timers, maxValueBytes: number) {
+  constructor(executor: Executor, timers: Timers, limits: SizeLimits) {
     this.#executor = executor;
     this.#timers = timers;
-    this.#maxValueBytes = maxValueBytes;
+    this.#limits = limits;
   }
 
   owns(session: Session): boolean {
@@ -118,7 +121,8 @@ export class SiblingWriter {
       const write = isRead ? update(storedItemOf(read)) : read.status;
       if (typeof write === 'number') return finish(write);
       // The core cannot refuse a request that exceeds its inbox, which would stay queued forever.
-      if ((write.request.value?.length ?? 0) > this.#maxValueBytes) return finish(STATUS.TOO_LARGE);
+      const maxBytes = this.#limits[isReplicated ? 'maxStoredBytes' : 'maxValueBytes'];
+      if ((write.request.value?.length ?? 0) > maxBytes) return finish(STATUS.TOO_LARGE);
       const client = isReplicated && !write.isNew ? this.#replica : this.#writer;
       this.#call(client, write.request, ({ status }) => {
         if (isConflict(write.request, status)) this.#attempt(pending, finish);

@@ -11,6 +11,7 @@ import {
   isCall,
   isPubSub,
   isWatch,
+  PERMISSION,
   requiredPermissions,
 } from '../../protocol/commands.js';
 import { RequestReader } from '../../protocol/requestReader.js';
@@ -19,7 +20,14 @@ import { responseMessage } from '../../protocol/response.js';
 import { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUS } from '../../protocol/status.js';
 import { validateStrongRequest } from '../../protocol/transaction.js';
-import { NAMESPACE_STRONG, OP_PUBLISH, OP_SCAN, OP_TXN, SIZE_AT } from '../../protocol/wire.js';
+import {
+  NAMESPACE_STRONG,
+  OP_PUBLISH,
+  OP_SCAN,
+  OP_SET,
+  OP_TXN,
+  SIZE_AT,
+} from '../../protocol/wire.js';
 import { STATUS_BY_RULE } from '../../security/audit.js';
 import { ClientPrincipal } from '../../security/clientPrincipal.js';
 import { CLIENT } from '../../security/principal.js';
@@ -39,6 +47,19 @@ export function authorize(session: Session, frame: Uint8Array, isRateCounted = f
   // never forwarded, so the local core rejects them and the frame need not be parsed here.
   if ((CLIENT.permissions & ~principal.permissions) === 0) return frame;
   return checkMask(session, frame);
+}
+
+/**
+ * Rejects a client's SETs of values above the limit. The core does so too, but not on the node that
+ * they may be forwarded to, which cannot tell them from those of a restore.
+ */
+export function rejectLargeValues(session: Session, frame: Uint8Array, maxValueBytes: number) {
+  if (session.principal.permissions & PERMISSION.merge) return frame;
+  return filter(session, frame, ({ opcode, namespace, valueAt, end }) =>
+    opcode === OP_SET && namespace !== NAMESPACE_STRONG && end - valueAt > maxValueBytes
+      ? STATUS.TOO_LARGE
+      : STATUS.OK,
+  );
 }
 
 function checkMask(session: Session, frame: Uint8Array): Uint8Array | undefined {

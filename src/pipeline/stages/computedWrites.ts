@@ -148,7 +148,7 @@ export class ComputedWrites implements Stage {
       clearVersionOf(store.clearVersions, databaseOf(key));
     this.#updateDeps = { nextDot, clearVersion, nowMs: () => clock.nowMs() };
     if (!('load' in deps.callRunner)) this.#calls = new deps.callRunner(deps);
-    this.#writer = new SiblingWriter(deps.executor, deps.timers, store.geometry.maxValueBytes);
+    this.#writer = new SiblingWriter(deps.executor, deps.timers, store.geometry);
   }
 
   get idle(): boolean {
@@ -310,7 +310,8 @@ export class ComputedWrites implements Stage {
     backlog.receivedBytes += frame.length;
     session.deferredBytes += frame.length;
     session.memory?.onBuffered(frame.length);
-    if (backlog.frames.bytes > this.#deps.maxPipelinedBytes) session.overflow();
+    const { bytes, length } = backlog.frames;
+    if (bytes > this.#deps.maxPipelinedBytes && length > 1) session.overflow();
   }
 
   #markReady(backlog: Backlog): void {

@@ -371,13 +371,21 @@ export class Attempt implements ScriptHost, TransactionHost {
     return OUTCOME.BUILDING;
   }
 
+  #runLongCommand({ bytes, commandAt, commandEnd }: CallReader<Uint8Array>, mode: number): number {
+    const run = (): number => this.#runInCore(bytes, commandAt, commandEnd, mode);
+    return this.#deps.engine.withLongCommands(run);
+  }
+
   #runCommand(reader: CallReader<Uint8Array>, output: ReplyWriter, isAlone: boolean): Result {
     const { engine } = this.#deps;
     const { bytes, commandAt, commandEnd } = reader;
     const writes = (this.#call.mayWrite ? MODE.WRITES : 0) | (reader.mayBlock ? MODE.BLOCKS : 0);
     const lease = reader.watched.length > 0 || this.#call.needsLease ? MODE.CONDITIONAL : 0;
     const mode = writes | (reader.version === 3 ? MODE.RESP3 : 0) | (isAlone ? MODE.ALONE : 0);
-    const outcome = this.#runInCore(bytes, commandAt, commandEnd, mode | lease);
+    const outcome =
+      commandEnd - commandAt > this.#deps.maxValueBytes
+        ? this.#runLongCommand(reader, mode | lease)
+        : this.#runInCore(bytes, commandAt, commandEnd, mode | lease);
     if (outcome === OUTCOME.DONE || outcome === OUTCOME.FAILED)
       appendReply(output, engine.reply, engine.replyView, engine.replyBytes);
     else if (outcome === OUTCOME.SCRIPT) {

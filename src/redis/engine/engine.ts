@@ -104,6 +104,20 @@ export class Engine {
     }
   }
 
+  /**
+   * Lets `task` run a command of any length that fits the inbox. The frames of clients are shorter,
+   * so such a command comes from a restore or from a node with a higher limit.
+   */
+  withLongCommands<T>(task: () => T): T {
+    const maxBytes = this.current.word(W.COMMAND_BYTES_MAX);
+    for (const it of this.workspaces) it.setWord(W.COMMAND_BYTES_MAX, it.inbox.length);
+    try {
+      return task();
+    } finally {
+      for (const it of this.workspaces) it.setWord(W.COMMAND_BYTES_MAX, maxBytes);
+    }
+  }
+
   #provideImports(workspace: Workspace): void {
     const { inbox, inboxAt, lane } = workspace;
     lane.core.host = {

@@ -13,6 +13,7 @@ import { DataKeys, NO_KEYS } from '../../persistence/disk/encryption.js';
 import { SALT_BYTES } from '../../persistence/format/fileHeader.js';
 import type { RecordCursor } from '../../persistence/format/record.js';
 import type { LogLink } from '../../pipeline/executor.js';
+import { maxStoredFrameBytes } from '../../pipeline/sessions/limits.js';
 import { MISSING_SHARDS_HEADER, SKIPPED_NODES_HEADER } from '../../protocol/http/backupHeaders.js';
 import type { Principal } from '../../security/principal.js';
 import type { Store } from '../../store/store.js';
@@ -265,7 +266,7 @@ export class BackupRoutes {
       isOwn: isPartial ? this.#isOwnItem : undefined,
       maxSkewMs: progress?.clocks.maxVersionLeadMs(clock.nowMs()) ?? STANDALONE_MAX_SKEW_MS,
       checkMerge: () => mergeRejectionReason(progress, cluster),
-      maxFrameBytes: limits.maxFrameBytes,
+      maxFrameBytes: maxStoredFrameBytes(limits),
       keys: this.#keys,
       buffers: this.#buffers,
       done: (result) => {

@@ -209,7 +209,9 @@ export class OperationSession extends Session {
       batch.compressed ??= new Set();
       batch.compressed.add(response.id);
     }
-    if (batch.valueBytes + bytes > this.#limits.maxFrameBytes) return VALUES_TOO_LARGE;
+    // One value may be larger, if it has come from a node with a higher limit.
+    const isAboveLimit = batch.valueBytes + bytes > this.#limits.maxFrameBytes;
+    if (isAboveLimit && batch.valueBytes > 0) return VALUES_TOO_LARGE;
     batch.valueBytes += bytes;
     this.#valueBytes += bytes;
     this.memory?.onBuffered(bytes);

@@ -19,6 +19,7 @@ import type { Pipeline } from '../../pipeline/pipeline.js';
 import {
   type Limits,
   MAX_HANDSHAKE_UNREAD_BYTES,
+  maxStoredFrameBytes,
   routesToMaster,
 } from '../../pipeline/sessions/limits.js';
 import { describeConnection, Session } from '../../pipeline/sessions/session.js';
@@ -155,8 +156,9 @@ export class Connection extends Session {
 
   #receiveFragment(bytes: Uint8Array): void {
     const kept = this.#fragments ?? { frames: [], bytes: 0 };
+    const { limits } = this.#deps;
     // The limit of a transaction counts its arguments, but not their lengths and headers.
-    this.#keep(bytes, kept, 2 * this.#deps.limits.maxPipelinedBytes);
+    this.#keep(bytes, kept, 2 * Math.max(limits.maxPipelinedBytes, maxStoredFrameBytes(limits)));
     this.#fragments = isLastFragment(bytes) ? undefined : kept;
     if (this.#fragments === undefined) this.#receiveFrame(reassemble(kept.frames));
   }

@@ -118,6 +118,7 @@ export class Handshake {
       maxKey: MAX_KEY_BYTES,
       maxValue: this.#limits.maxValueBytes,
       maxFrame: this.#limits.maxFrameBytes,
+      maxJoinedFrame: principal.kind === 'peer' ? this.#limits.maxStoredFrameBytes : undefined,
       ...this.#identity,
       boot: named && instanceId !== '' ? instanceId : undefined,
       run: this.#runId,

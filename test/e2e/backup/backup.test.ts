@@ -263,7 +263,8 @@ it('restores into a smaller node, and counts what did not fit', async () => {
   expect((await orlop(['backup', file, '--url', large.url])).code).toBe(0);
   await client.close();
   await large.stop();
-  const small = await startServer({ flags: ['--memory', '16mb', '--max-value', '100kb'] });
+  const flags = ['--memory', '16mb', '--max-value', '100kb', '--memory-limit', '128mb'];
+  const small = await startServer({ flags });
   const restoreRun = await orlop(['restore', file, '--url', small.url, '--json']);
   expect(restoreRun.stderr).toMatch(/^{"incomplete":\["1 rejected .*","memory is full/);
   const { restored, refused, evicted } = JSON.parse(restoreRun.stdout);

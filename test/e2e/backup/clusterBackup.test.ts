@@ -70,7 +70,10 @@ function fill(server: TestServer): Promise<number> {
 it('writes the newest value of every key once, and restores into an empty cluster', async () => {
   // Node a rejects larger replicated values, so it lags for good: it lacks keys or has old values.
   const cluster = await startCluster(
-    (name) => [...NO_FAULTS, ...(name === 'a' ? ['--max-value', '1kb'] : [])],
+    (name) => [
+      ...NO_FAULTS,
+      ...(name === 'a' ? ['--max-value', '1kb', '--memory-limit', '128mb'] : []),
+    ],
     4,
   );
   const expected = new Map<string, string>(ITEMS);

@@ -6,6 +6,7 @@ import { budgetWarning, isMemoryShort } from '../../../src/config/processBudget.
 import { storeOptions } from '../../../src/persistence/storeOptions.js';
 import { limitsOf } from '../../../src/pipeline/sessions/limits.js';
 import { computeGeometry } from '../../../src/store/geometry.js';
+import { sizeArenas } from '../../../src/store/sizing.js';
 import { Store } from '../../../src/store/store.js';
 
 const MIB = 1024 * 1024;
@@ -18,9 +19,11 @@ test.each([256, 300, 512, 1024, 2048, 16_384, 262_144])('the defaults fit in %i 
   for (const flags of [{}, { dataDir: '/data' }]) {
     const config = configIn(limit, flags);
     expect(budgetWarning(config)).toBeUndefined();
-    const { limitBytes, requiredBytes, ...queues } = config.budget;
+    const { limitBytes, requiredBytes, maxStoredBytes, ...queues } = config.budget;
     const queueBytes = Object.values(queues).reduce((sum, bytes) => sum + bytes);
-    const arena = { ...config, lanes: config.threads + 1, feedBytes: 4 * config.maxValueBytes };
+    const planned = { maxStoredBytes: config.maxValueBytes, feedBytes: 4 * config.maxValueBytes };
+    const arena = { ...config, ...planned, lanes: config.threads + 1 };
+    expect(maxStoredBytes).toBeGreaterThanOrEqual(config.maxValueBytes);
     const { pages, largeStagingBytes } = computeGeometry(arena);
     // The budget counts these with the heaps, whose place they take.
     const arenaBytes = pages * 65_536 - largeStagingBytes - arena.lanes * WORKSPACE_BYTES;
@@ -87,4 +90,26 @@ test('the hit ratio curve counts in the budget unless it is off', () => {
   const [on, off] = ['true', 'false'].map((hitRatioCurve) => configIn(4096, { hitRatioCurve }, 2));
   expect([on?.hasHitRatioCurve, off?.hasHitRatioCurve]).toEqual([true, false]);
   expect((on?.budget.requiredBytes ?? 0) - (off?.budget.requiredBytes ?? 0)).toBe(8 * MIB);
+});
+
+test.each([
+  [256, 1],
+  [512, 8],
+  [1024, 29],
+  [16_384, 31],
+])('in %i MiB, a node stores values of %i MiB, whatever its max-value', (limit, storedMib) => {
+  for (const flags of [{}, { maxValue: '64kb' }]) {
+    const config = configIn(limit, { ...flags, dataDir: '/data', threads: 1 });
+    expect(config.maxStoredBytes).toBeGreaterThanOrEqual(storedMib * MIB);
+    const lanes = config.threads + 2;
+    const { limitBytes, requiredBytes } = config.budget;
+    const extraBytes = lanes * 3 * (config.maxStoredBytes - config.maxValueBytes);
+    expect(extraBytes).toBeLessThanOrEqual(limitBytes - requiredBytes);
+  }
+});
+
+test('buffers for stored values never add an arena', () => {
+  const config = configIn(65_536, { maxValue: '1mb', memory: '3500mb', threads: 8, dataDir: '/d' });
+  expect(config.maxStoredBytes).toBeGreaterThan(MIB);
+  expect(sizeArenas(storeOptions(config, config.threads))).toHaveLength(1);
 });
