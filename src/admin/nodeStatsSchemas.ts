@@ -44,6 +44,8 @@ const NODE_STATS = z.object({
   keys: count,
   /** See `StrayKeys`. */
   strayKeys: lenient(count),
+  /** By the same topology as `strayKeys`, which may not be that of the node that asks. */
+  keyspaceShare: lenient(count),
   memoryBytes: count,
   memoryLimitBytes: lenient(count),
   uptimeMs: count,

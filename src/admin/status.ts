@@ -165,10 +165,10 @@ function distinctKeysOf(sources: StatusSources): number | null {
   const holders = sources.previousPlacement ?? sources.placement;
   if (holders === undefined) return null;
   return distinctKeys(
-    [...sources.stats].map(([id, { keys, strayKeys }]) => ({
+    [...sources.stats].map(([id, { keys, strayKeys, keyspaceShare }]) => ({
       keys,
       stray_keys: strayKeys,
-      keyspace_share: keyspaceShareOf(holders, id),
+      keyspace_share: keyspaceShare ?? keyspaceShareOf(holders, id),
     })),
   );
 }

@@ -327,13 +327,14 @@ export class AdminService {
 
   /** The summary that other nodes request for the cluster status. */
   #nodeStats(): NodeStats {
-    const { store, keys, uptimeMs, quotaUsage } = this.#sample();
+    const { store, keys, keyspaceShare, uptimeMs, quotaUsage } = this.#sample();
     const { cluster, clocks, strong, log, shared } = this.#sources;
     const data = cluster?.data;
     const { latest } = this.#history;
     return {
       keys,
       strayKeys: this.#countStrayKeys({ store }),
+      keyspaceShare,
       uptimeMs,
       memoryBytes: store.memory.usedBytes,
       memoryLimitBytes: store.memory.storeBytes,

@@ -89,6 +89,13 @@ test('distinct keys count no copies, with all owners or only some, and no joinin
   expect(countWith({ joining: 300 })).toBeNull();
 });
 
+test('distinct keys are right while a new owner has not heard of the end of its migration', () => {
+  const settled = { keys: 500, strayKeys: 0, keyspaceShare: 0.5, memoryBytes: 0, uptimeMs: 0 };
+  const stats = new Map([...'abc'].map((id) => [id, settled]));
+  stats.set('d', { ...settled, strayKeys: 500, keyspaceShare: 0 });
+  expect(statusDocument(sourcesOf(fourWith(2), all, { stats })).distinct_keys).toBe(1000);
+});
+
 describe('cluster status', () => {
   test('names a node that reports a problem with its disk', () => {
     const diskIssue = 'rejects writes: the disk of /data is full';
