@@ -75,7 +75,7 @@ it('restores strong keys into another shard count, and leaves a held lock alone'
   expect(readFileSync(file).includes('known')).toBe(false);
 
   await to.lock('lock', { ttl: HOUR_MS });
-  const lock = await to.strong.getWithMeta('lock');
+  const holder = await to.strong.get('lock');
   const before = await to.strong.setWithMeta('both', 'later');
   const outcome = { items, restored: items - 1, older: 1, expired: 0, refused: 0 };
   const first = await orlop(['restore', file, ...keys, '--url', target.url, '--timeout', '60s']);
@@ -93,7 +93,8 @@ it('restores strong keys into another shard count, and leaves a held lock alone'
   expect(both?.value).toEqual({ strong: true });
   expect(both?.version).toBeGreaterThan(before.version as bigint);
   expect((await to.strong.getWithMeta('expiring'))?.ttlMs).toBeGreaterThan(HOUR_MS / 2);
-  expect(await to.strong.getWithMeta('lock')).toMatchObject({ version: lock?.version });
+  // Each renewal gives a lock a new version, but only another acquisition has another value.
+  expect(await to.strong.get('lock')).toBe(holder ?? expect.unreachable());
 
   await to.strong.set('both', 'later');
   await to.strong.del('known key 7');
