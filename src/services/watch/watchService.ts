@@ -21,6 +21,7 @@ import {
   FLAG_EXACT,
   FLAG_VERSION,
   OP_CHANGES,
+  OP_GET,
   OP_SYNC_CHANGES,
   OP_UNWATCH,
   OP_WATCH,
@@ -65,6 +66,7 @@ const TICKET_MS = 1000;
 const POSITION_FLAGS = FLAG_VERSION | FLAG_CURSOR;
 const RESET = new Uint8Array(CHANGE_HEADER_BYTES).fill(CHANGE_RESET, 0, 1);
 const READ_COMMANDS = COMMANDS.filter(({ opcode }) => opcode === OP_WATCH || opcode === OP_CHANGES);
+const GET_COMMANDS = COMMANDS.filter(({ opcode }) => opcode === OP_GET);
 
 export class WatchService implements Service {
   readonly opcodes = [OP_WATCH, OP_UNWATCH, OP_CHANGES, OP_SYNC_CHANGES];
@@ -183,7 +185,7 @@ export class WatchService implements Service {
     for (const stream of this.#streams.values()) {
       const { session } = stream;
       if (session.isRevoked || !(stream.isStarted || ring.isComplete(stream.ticket))) continue;
-      if (!mayWatch(session)) this.#forbid(stream);
+      if (!isAllowed(session, READ_COMMANDS)) this.#forbid(stream);
       else if (session.memoryBytes > MAX_UNREAD_BYTES) retryMs = Math.min(retryMs, BLOCKED_MS);
       else {
         const user = poolUserOf(session.principal);
@@ -227,7 +229,7 @@ export class WatchService implements Service {
     if (sync !== undefined && ring.isComplete(sync.ticket)) sync.head ??= ring.head;
     const scope = readableKeys(session.principal);
     // With other roles the client has missed changes, or must forget keys, so the id differs too.
-    const id = ring.id ^ fingerprintOf(scope);
+    const id = ring.id ^ fingerprintOf(scope) ^ (isAllowed(session, GET_COMMANDS) ? 0n : 1n);
     const continues = stream.id === id && (isStarted || ring.isValid(stream.position));
     const span = continues ? read(stream.position) : undefined;
     let parts: Uint8Array[] = stream.id === undefined ? [] : [RESET];
@@ -256,9 +258,9 @@ function send(stream: Stream, opcode: number, id: number, parts: Uint8Array[], e
 }
 
 /** The roles or the firewall may have been reloaded since the stream was opened. */
-function mayWatch({ principal }: Session): boolean {
+function isAllowed({ principal }: Session, commands: typeof COMMANDS): boolean {
   if (!(principal instanceof ClientPrincipal)) return true;
-  return READ_COMMANDS.every((command) => !principal.privileges.checkOperation(command));
+  return commands.every((command) => !principal.privileges.checkOperation(command));
 }
 
 const fingerprints = new WeakMap<KeyScope, bigint>();
