@@ -85,6 +85,18 @@ describe.each([0, 1, 2] as const)('through node %i', (n) => {
     expect(replies.slice(-2)).toEqual(['*1 +OK', '$7 watched']);
   });
 
+  it('WATCH notices an absent key that the connection has seen before its removal', async () => {
+    const transaction = ['MULTI', 'SET {t}b seen', 'EXEC'];
+    const before = await send(plain[n], 'WATCH {t}brief', 'GET {t}brief', 'SET u {t}brief');
+    expect(before).toEqual(['+OK', '$-1', '+OK']);
+    await next().call('SET', '{t}brief', 1);
+    expect(await send(plain[n], 'GET {t}brief')).toEqual(['$1 1']);
+    await next().call('DEL', '{t}brief');
+    expect((await send(plain[n], ...transaction)).at(-1)).toBe('*-1');
+    const replies = await send(plain[n], 'WATCH {t}brief', 'GET {t}brief', ...transaction);
+    expect(replies.at(-1)).toBe('*1 +OK');
+  });
+
   it('a batch on the keys of all nodes keeps its place in a pipeline', async () => {
     const mset = `MSET ${KEYS.map((key, at) => `${key} ${at}`).join(' ')}`;
     const [first, last] = [KEYS[0], KEYS.at(-1)];

@@ -30,6 +30,10 @@ export class Transaction {
   queued: QueuedCommand[] | undefined;
   /** The version of each watched key, which is a Latin-1 string because a buffer takes far more. */
   watched: Map<string, bigint> | undefined;
+  /** Some watched key was absent, and no command has found it since: see `absentWatches.ts`. */
+  hasAbsentKeys = false;
+  /** A command has found such a key. */
+  hasChanged = false;
   /** A command was refused while it was being queued, or a WATCH failed. */
   hasErrors = false;
   /** A queued server command that uses the keyspace, which no command on keys may follow. */

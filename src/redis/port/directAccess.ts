@@ -161,7 +161,8 @@ export class DirectAccess implements ServeOptions {
       client.subscriptionCount === 0 &&
       client.tracking === undefined;
     this.#isDirect = isPermitted && isPlain && !session.hasUnexecutedFrames;
-    const isServed = this.#isDirect && !isQueuing && !client.replies.skipsNext;
+    const needsHost = isQueuing || transaction.hasAbsentKeys || client.replies.skipsNext;
+    const isServed = this.#isDirect && !needsHost;
     this.#scripts = undefined;
     // Only `begin` has the pipeline prepare local reads, so they do not start here.
     if (session.mayReadLocally) this.#updateLocalReads();

@@ -13,6 +13,7 @@ import {
   unknownCommandError,
 } from '../engine/commandTable.js';
 import { type Arguments, arityError, fitsArity } from '../engine/redisCommand.js';
+import { sendWithWatches } from './absentWatches.js';
 import { checkClusterSupport } from './admin/clusterCommands.js';
 import { authorize, authorizeParsed, checkRate, runAuthorized } from './authorization.js';
 import { BlockingCommand, isBlockingCommand } from './blockingCommand.js';
@@ -133,7 +134,7 @@ function send(client: ConnectionState, parsed: KeyedCommand): void {
   const { name } = parsed.command;
   const parts = partsOf(client, [parsed]);
   if (!isSplit(client, name, parts.commands)) {
-    sendCall(client, parts);
+    if (!sendWithWatches(client, parsed)) sendCall(client, parts);
     return;
   }
   const command = parsed.copy();

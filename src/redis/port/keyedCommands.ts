@@ -1,15 +1,18 @@
 /** Sends commands on keys into the pipeline as a CALL. */
+import { writeLatin1 } from '../../base/byteRanges.js';
 import { routingSlotOfName } from '../../base/slot.js';
 import type { ResponseCallback } from '../../pipeline/sessions/localClient.js';
+import { StatusError } from '../../protocol/errors.js';
 import { maxNameBytes } from '../../protocol/request.js';
-import { NOT_WATCHING, type WatchedKey } from '../../protocol/resp/call.js';
+import { hitsOf, missesOf, NOT_WATCHING, type WatchedKey } from '../../protocol/resp/call.js';
 import { ReplyError } from '../../protocol/resp/reply.js';
+import { STATUS } from '../../protocol/status.js';
 import { constant } from '../engine/tableCore.js';
 import type { ConnectionState } from './connectionState.js';
 import { CROSS_SLOT } from './errorReplies.js';
 import { hasKey, type KeyedCommand, NO_SLOT, type Routed, SEVERAL_SLOTS } from './parsedCommand.js';
 import type { CallOptions } from './respSession.js';
-import type { RespClient } from './serverCommand.js';
+import { EncodedReplies, type RespClient } from './serverCommand.js';
 
 /** A name of this length is a valid key in every database. */
 const SAFE_NAME_BYTES = 0xfff0;
@@ -88,4 +91,34 @@ export function sendCall(client: ConnectionState, parts: CallParts, callback?: R
   const frame = client.session.beginCall(key, parts, isReadOnly, callback);
   for (const command of commands) command.writeTo(frame);
   client.submit();
+}
+
+/**
+ * Resolves to `header` and the replies, or to undefined if a watched key has changed and nothing
+ * has run. Rejects with `ReplyError` or `StatusError`.
+ */
+export function runCall(
+  client: ConnectionState,
+  parts: CallParts,
+  header = '',
+): Promise<EncodedReplies | undefined> {
+  return new Promise((resolve, reject) => {
+    sendCall(client, parts, (response) => {
+      if (response?.status === STATUS.OK) {
+        const bytes = withHeader(
+          header,
+          response.bytes.subarray(response.bodyAt, response.bodyEnd),
+        );
+        resolve(new EncodedReplies(bytes, { hits: hitsOf(response), misses: missesOf(response) }));
+      } else if (response?.status === STATUS.VERSION_MISMATCH) resolve(undefined);
+      else reject(new StatusError(response?.status ?? STATUS.OUTCOME_UNKNOWN));
+    });
+  });
+}
+
+export function withHeader(header: string, replies: Uint8Array): Buffer {
+  const bytes = Buffer.allocUnsafe(header.length + replies.length);
+  writeLatin1(bytes, 0, header);
+  bytes.set(replies, header.length);
+  return bytes;
 }

@@ -5,16 +5,9 @@
  */
 
 import { asBuffer } from '../../base/asBuffer.js';
-import { writeLatin1 } from '../../base/byteRanges.js';
 import { OBJECT_BYTES, OverBudgetError } from '../../base/workBudget.js';
 import { StatusError } from '../../protocol/errors.js';
-import {
-  hitsOf,
-  type Lookups,
-  missesOf,
-  NOT_WATCHING,
-  NOTHING_STORED,
-} from '../../protocol/resp/call.js';
+import { NOT_WATCHING, NOTHING_STORED } from '../../protocol/resp/call.js';
 import {
   error,
   NULL_ARRAY,
@@ -44,7 +37,8 @@ import {
   partsOf,
   routedKey,
   routingKeyOf,
-  sendCall,
+  runCall,
+  withHeader,
 } from './keyedCommands.js';
 import type { KeyedCommand } from './parsedCommand.js';
 import { writeOutcome } from './replyQueue.js';
@@ -120,35 +114,22 @@ export function queueCommand(
 /**
  * Resolves to the reply of EXEC for these commands, or to undefined if a watched key has changed.
  */
-function call(
+async function call(
   client: ConnectionState,
   keyed: readonly KeyedCommand[],
   transaction: Transaction,
 ): Promise<EncodedReplies | undefined> {
   const watched = watchedKeys(client, transaction);
-  const withHeader = (bytes: Uint8Array, lookups?: Lookups): EncodedReplies => {
-    const header = `*${keyed.length}\r\n`;
-    const reply = Buffer.allocUnsafe(header.length + bytes.length);
-    writeLatin1(reply, 0, header);
-    reply.set(bytes, header.length);
-    return new EncodedReplies(reply, lookups);
-  };
-  if (keyed.length + watched.length === 0) return Promise.resolve(withHeader(Buffer.alloc(0)));
-  if (watched.length === 0 && isSplit(client, 'exec', keyed)) {
-    return runSplit(client, 'exec', keyed).then(
-      ({ bytes, lookups }) => withHeader(bytes, lookups),
-      (thrown) => Promise.reject(abortIfForbidden(thrown)),
-    );
+  const header = `*${keyed.length}\r\n`;
+  if (keyed.length + watched.length === 0) return new EncodedReplies(Buffer.from(header));
+  try {
+    if (watched.length > 0 || !isSplit(client, 'exec', keyed))
+      return await runCall(client, partsOf(client, keyed, watched), header);
+    const { bytes, lookups } = await runSplit(client, 'exec', keyed);
+    return new EncodedReplies(withHeader(header, bytes), lookups);
+  } catch (thrown) {
+    throw abortIfForbidden(thrown);
   }
-  return new Promise((resolve, reject) => {
-    sendCall(client, partsOf(client, keyed, watched), (response) => {
-      if (response?.status === STATUS.OK) {
-        const body = response.bytes.subarray(response.bodyAt, response.bodyEnd);
-        resolve(withHeader(body, { hits: hitsOf(response), misses: missesOf(response) }));
-      } else if (response?.status === STATUS.VERSION_MISMATCH) resolve(undefined);
-      else reject(abortIfForbidden(new StatusError(response?.status ?? STATUS.OUTCOME_UNKNOWN)));
-    });
-  });
 }
 
 function abortIfForbidden(thrown: unknown): unknown {
@@ -212,6 +193,7 @@ function exec(client: ConnectionState): Outcome | Promise<Outcome> {
   if (transaction.hasErrors)
     throw new ReplyError('EXECABORT Transaction discarded because of previous errors.');
   if (transaction.principal !== client.principal) authorizeAll(client, queued);
+  if (transaction.hasChanged) return NULL_ARRAY;
   const isWhole = queued.length > 0 && queued.every((it) => isReady(client, it));
   const watched = watchedKeys(client, transaction);
   const parts = isWhole && partsOf(client, queued as KeyedCommand[], watched);
@@ -259,8 +241,9 @@ async function withServerCommands(
 }
 
 async function addWatches(client: ConnectionState, named: Buffer[]): Promise<void> {
-  client.transaction.watched ??= new Map();
-  const { watched } = client.transaction;
+  const { transaction } = client;
+  transaction.watched ??= new Map();
+  const { watched } = transaction;
   for (const key of named) checkKey(client, key, 0, key.length);
   routingKeyOf(
     client,
@@ -275,8 +258,11 @@ async function addWatches(client: ConnectionState, named: Buffer[]): Promise<voi
     );
     const failed = responses.find((response) => response.status >= FIRST_ERROR);
     if (failed !== undefined) throw new StatusError(failed.status);
-    for (const [at, key] of batch.entries())
-      watched.set(key.toString('latin1'), responses[at]?.version() ?? 0n);
+    for (const [at, key] of batch.entries()) {
+      const version = responses[at]?.version() ?? 0n;
+      watched.set(key.toString('latin1'), version);
+      if (version === 0n) transaction.hasAbsentKeys = true;
+    }
   }
 }
 

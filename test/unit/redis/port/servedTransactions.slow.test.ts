@@ -136,6 +136,23 @@ it('the host keeps a transaction after a WATCH, even a failed one', async () => 
   expect(await compare(['WATCH a', 'UNWATCH'], WRITES, [READ])).toBe(true);
 });
 
+it.each([
+  ['GET k', '$1 1'],
+  ['MGET a k', '*2 $-1 $1 1'],
+  ['INCR k', ':2'],
+  ["EVAL return(redis.call('GET',KEYS[1])) 1 k", '$1 1'],
+])('EXEC fails if %s has seen a watched key that is absent again', async (command, reply) => {
+  const { node, send } = await start();
+  const other = await connect(node, { hasPeers: false });
+  await send('WATCH k');
+  await other('SELECT 1', 'SET k 1');
+  expect(await send(command, 'GET a')).toEqual([reply, '$-1']);
+  await other('DEL k');
+  expect((await send('MULTI', 'SET a 1', 'EXEC', 'GET a')).slice(-2)).toEqual(['*-1', '$-1']);
+  const replies = await send('WATCH k', 'GET k', 'MULTI', 'SET a 1', 'EXEC');
+  expect(replies).toEqual(['+OK', '$-1', '+OK', '+QUEUED', '*1 +OK']);
+});
+
 it('with peers, the core runs only a transaction within one of its own slots', async () => {
   const { compare } = await startBoth(3, { hasPeers: true });
   const reads = ['GET a', 'GET b'];
