@@ -1,5 +1,5 @@
 /**
- * One RESP connection: its input loop and flow control.
+ * One RESP connection: its input loop and flow control. Its client's state is in `clientState.ts`.
  *
  *   socket ─▶ the core's `serve` ─┬─ has run them ───────────────────┬▶ reply queue ─▶ socket
  *                                 ├▶ CALLs for other nodes ─▶ relay ─┤
@@ -11,22 +11,16 @@
  * is closed instead: unread input would hide that its client has gone, and its pop would be lost.
  */
 
-import type { Socket } from 'node:net';
 import { coalesce } from '../../base/coalesce.js';
 import { ignore } from '../../base/ignore.js';
 import { invariant } from '../../base/invariant.js';
 import type { Timer } from '../../base/timers.js';
 import { OBJECT_BYTES } from '../../base/workBudget.js';
 import { MAX_HANDSHAKE_UNREAD_BYTES, maxUnreadBytes } from '../../pipeline/sessions/limits.js';
-import {
-  describeConnection,
-  type KillFilter,
-  type Unblocking,
-} from '../../pipeline/sessions/session.js';
+import type { KillFilter } from '../../pipeline/sessions/session.js';
 import { COUNTER, increment } from '../../pipeline/sharedState.js';
-import type { ClientDescription } from '../../protocol/http/diagnostics.js';
 import type { Request } from '../../protocol/request.js';
-import { error, type Reply, ReplyError, type RespVersion } from '../../protocol/resp/reply.js';
+import { error, type Reply, ReplyError } from '../../protocol/resp/reply.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUS } from '../../protocol/status.js';
 import type { Principal } from '../../security/principal.js';
@@ -37,16 +31,11 @@ import { DirectSocket } from '../../sockets/directSocket.js';
 import { MODE, OUTCOME, READ_AT, W, type Workspace } from '../engine/workspace.js';
 import { matchesKillFilter } from './clientCommands.js';
 import { clientInfo } from './clientInfo.js';
+import { ClientState } from './clientState.js';
 import { CommandInput, RespProtocolError } from './commandInput.js';
 import { CommandRecorder } from './commandRecorder.js';
 import { CommandSampler } from './commandSampler.js';
-import {
-  type Blocking,
-  type ConnectionHost,
-  type ConnectionState,
-  type Tracking,
-  Transaction,
-} from './connectionState.js';
+import type { ConnectionHost, ConnectionState } from './connectionState.js';
 import { DirectAccess } from './directAccess.js';
 import { isDirectPublish } from './directPublish.js';
 import { dispatch, dispatchLong, isKeyed, isLong } from './dispatch.js';
@@ -62,7 +51,7 @@ import type { RecordedCommand } from './recordedCommand.js';
 import { ReplyQueue } from './replyQueue.js';
 import { RespLogin } from './respLogin.js';
 import { RespSession, type SessionOwner } from './respSession.js';
-import { EncodedReplies, type Outcome, type Redirect } from './serverCommand.js';
+import { EncodedReplies, type Outcome } from './serverCommand.js';
 import { ANY_SLOT } from './writeSet.js';
 
 const MAX_UNANSWERED_COMMANDS = 4096;
@@ -80,33 +69,19 @@ const MAX_RETRIES = 16;
 const MAX_TIMER_MS = 2 ** 31 - 1;
 
 export class RespConnection
+  extends ClientState
   implements ConnectionState, SessionOwner, ProtocolConnection, BatchedConnection
 {
-  readonly host: ConnectionHost;
-  readonly id: number;
-  readonly socket: Socket;
   readonly session: RespSession;
   readonly replies: ReplyQueue;
   readonly access: DirectAccess;
   readonly login: RespLogin;
-  name = '';
-  libraryName = '';
-  libraryVersion = '';
-  subscriptionCount = 0;
-  redirect: Redirect | undefined;
-  refusedCommands: ReadonlySet<string> | undefined;
-  transaction = new Transaction();
-  tracking: Tracking | undefined;
-  blocking: Blocking | undefined;
   batch = 0;
   collectedBytes = 0;
   readonly #thread: ProtocolHost;
-  readonly #connection: ClientConnection;
   readonly #input: CommandInput;
   readonly #recorder: CommandRecorder;
   readonly #progress = new ProgressCheck();
-  readonly openedMs: number;
-  #resetListeners: (() => void)[] = [];
   /** Starts the command that waits for the replies to earlier ones. */
   #waiting: (() => void) | undefined;
   #holds = 0;
@@ -134,15 +109,11 @@ export class RespConnection
   #resumeAtMs = Number.POSITIVE_INFINITY;
 
   constructor(host: ConnectionHost, connection: ClientConnection, id: number) {
+    super(host, connection, id);
     const { thread } = host;
     const { socket } = connection;
-    this.host = host;
-    this.id = id;
-    this.socket = socket;
     this.#thread = thread;
-    this.#connection = connection;
     this.#processSoon = coalesce(thread.timers, () => this.#continue());
-    this.openedMs = thread.clock.monotonicMs();
     this.access = new DirectAccess(this, host.attemptDeps.engine);
     const onBuffered = (bytes: number): void => this.session.memory?.onBuffered(bytes);
     this.#recorder = new CommandRecorder(host.commandSeries, thread.counters, this);
@@ -150,7 +121,7 @@ export class RespConnection
     this.#input = new CommandInput(host.attemptDeps.engine, sampler);
     this.replies = new ReplyQueue(socket, thread.counters, this.#recorder, onBuffered);
     this.session = new RespSession(thread, this.replies, this);
-    this.#resetReads();
+    this.resetReads();
     this.login = new RespLogin(connection, this.session, () => {
       // Clients log in again after a close.
       thread.count('closedUnauthenticated');
@@ -172,34 +143,14 @@ export class RespConnection
     socket.on('drain', () => this.onProgress());
     socket.on('close', () => {
       this.destroy();
-      this.#callResetListeners();
+      this.callResetListeners();
     });
     socket.resume();
-  }
-
-  get version(): RespVersion {
-    return this.replies.version;
-  }
-
-  set version(version: RespVersion) {
-    this.replies.version = version;
-  }
-
-  get database(): number {
-    return this.session.database;
-  }
-
-  set database(database: number) {
-    this.session.database = database;
   }
 
   get principal(): Principal {
     this.#applyPolicy();
     return this.session.principal;
-  }
-
-  get isClosed(): boolean {
-    return !this.session.isOpen;
   }
 
   get isClosing(): boolean {
@@ -219,10 +170,6 @@ export class RespConnection
     return hasGone || this.#isClosing || this.#thread.isDraining;
   }
 
-  get label(): string {
-    return this.name === '' ? this.#connection.label : `${this.name} ${this.socket.remoteAddress}`;
-  }
-
   get memoryBytes(): number {
     const messageBytes = this.#messages?.heldBytes ?? 0;
     const commandBytes = this.#argumentBytes + this.transaction.memoryBytes + messageBytes;
@@ -238,28 +185,11 @@ export class RespConnection
     });
   }
 
-  describe(nowMs: number): ClientDescription {
-    return describeConnection(this.session, {
-      name: this.name,
-      address: this.socket.remoteAddress ?? '',
-      protocol: 'resp',
-      age_ms: nowMs - this.openedMs,
-      frames: this.#recorder.commands,
-      resp: this.info,
-    });
-  }
-
   kill(filter: KillFilter): boolean {
     if (!matchesKillFilter(this, filter)) return false;
     // The caller still gets its reply.
     if (this.id === filter.callerId) this.close();
     else this.destroy();
-    return true;
-  }
-
-  unblock({ id = this.id, fails }: Unblocking): boolean {
-    if (!this.blocking?.isBlocked || id !== this.id) return false;
-    this.blocking.release(fails);
     return true;
   }
 
@@ -339,7 +269,7 @@ export class RespConnection
     if (!this.#isClosing || !this.#hasReplied() || this.#holds > 0) return;
     this.socket.end();
     // The client may keep its side open, and must not count as a subscriber meanwhile.
-    this.#callResetListeners();
+    this.callResetListeners();
   }
 
   /** The close is orderly, so that a pop in progress still delivers its element. */
@@ -645,11 +575,6 @@ export class RespConnection
     if (this.#awaitsReplies() || this.session.isPaused) this.#processSoon();
   }
 
-  /** WATCH and invalidations compare with the master's versions, so they need its values too. */
-  get mayReadCopies(): boolean {
-    return this.transaction.watched === undefined && this.tracking === undefined;
-  }
-
   onFailure(id: number, status: number): boolean {
     if (this.host.kind !== 'port' || !closesConnection(this, id, status)) return false;
     this.replies.flush();
@@ -670,31 +595,9 @@ export class RespConnection
     if (session.isPaused && socket.writableLength === 0) this.#thread.pipeline.resume(session);
   }
 
-  onReset(listener: () => void): void {
-    if (this.isClosed) listener();
-    else this.#resetListeners.push(listener);
-  }
-
-  reset(): void {
-    this.#callResetListeners();
-    this.transaction = new Transaction();
+  override reset(): void {
+    super.reset();
     this.#recorder.onDiscarded();
-    this.version = 2;
-    this.replies.setMode('ON');
-    this.name = '';
-    this.database = 0;
-    this.#resetReads();
-    this.login.logOut();
-  }
-
-  #resetReads(): void {
-    const { respReads, routing } = this.#thread.limits;
-    const isLocal = respReads === 'local' || routing === 'nearest';
-    this.session.prefersLocalReads = isLocal && this.host.kind === 'port';
-  }
-
-  #callResetListeners(): void {
-    for (const listener of this.#resetListeners.splice(0)) listener();
   }
 
   /** Notices a revoked login, and a command, reply or close that makes no progress. */
