@@ -497,6 +497,16 @@ export class ClusterView {
     return this.#down.size > 0 && this.#servedAssignment !== this.#assignment;
   }
 
+  /** A 32-bit number that is the same for the threads that have the same roles. */
+  get stamp(): number {
+    return ((this.#topology?.version ?? 0) << 16) | (this.#generation & 0xffff);
+  }
+
+  /** Ends `isFailingOver` ahead of the main thread's message. */
+  endFailover(): void {
+    this.#servedAssignment = this.#assignment;
+  }
+
   /** Whether a key's master is dead, or was until a successor that may not serve yet. */
   hasLostMaster(key: Uint8Array): boolean {
     if (this.#down.size === 0) return false;

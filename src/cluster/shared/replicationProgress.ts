@@ -3,8 +3,8 @@
  * keeps this node's run id and round, and answers the questions that involve several parts.
  *
  *   0 run id u64 | 8 round u64 | 16 number of feeds i32 | 20 `ReplicaState`
- *   28 resync requests i32 | 32 completed resyncs i32 | 64 `Wakeups` | 128 `ClockState`
- *   192 `PeerRows`, `DurableState`, `ForwardedWrites` and `FeedShares`
+ *   28 resync requests i32 | 32 completed resyncs i32 | 36 ended failover i32 | 64 `Wakeups`
+ *   128 `ClockState` | 192 `PeerRows`, `DurableState`, `ForwardedWrites` and `FeedShares`
  */
 import { ClockState } from './clockState.js';
 import { DURABLE_STATE_BYTES, DurableState } from './durableState.js';
@@ -20,6 +20,7 @@ const FEEDS = 4;
 const REPLICA_STATE = 5;
 const RESYNC_REQUESTS = 7;
 const RESYNCED = 8;
+const ENDED_FAILOVER = 9;
 const WAKEUPS_AT = 64;
 const CLOCKS_AT = 128;
 const PEERS_AT = 192;
@@ -125,6 +126,16 @@ export class ReplicationProgress {
       (isLeaseValid ? 2 : 0) |
       (this.clocks.isSkewExceeded ? 1 : 0)
     );
+  }
+
+  /** The `ClusterView.stamp` under which a thread has last seen a failover end. */
+  get endedFailover(): number {
+    return Atomics.load(this.#words, ENDED_FAILOVER);
+  }
+
+  set endedFailover(stamp: number) {
+    if (Atomics.exchange(this.#words, ENDED_FAILOVER, stamp) !== stamp)
+      this.peers.invalidateRoutes();
   }
 
   /** Records the RESYNC request of a remote cluster's node, which `bit` stands for. */

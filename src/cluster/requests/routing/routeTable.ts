@@ -95,7 +95,10 @@ export class RouteTable {
     const reachable = (members: readonly Member[]): Member[] =>
       members.filter(({ id }) => id === view.self || view.isAlive(id));
     this.#deps = { view, progress, reachable };
-    const invalidate = (): void => this.invalidate();
+    const invalidate = (): void => {
+      this.invalidate();
+      if (view.down.length > 0 && !view.isFailingOver) progress.endedFailover = view.stamp;
+    };
     this.#unsubscribes = [view.onTopology(invalidate), view.onLiveness(invalidate)];
   }
 
@@ -111,6 +114,8 @@ export class RouteTable {
     if (state === this.#state) return;
     this.#state = state;
     this.generation++;
+    // Once any thread sends edits to the successor of a dead master, no thread may read a copy.
+    if (view.isFailingOver && progress.endedFailover === view.stamp) view.endFailover();
     this.#readsAtTail = view.rules.reads === 'tail';
     this.#ownsAllKeys = ownsAllKeys(view);
     this.#treatsOwnersAlike = view.rules.writes === 'anyOwner' && !progress.replicaState.isReadOnly;

@@ -15,6 +15,7 @@ import {
 import { route } from '../../../../src/cluster/requests/routing/route.js';
 import { RouteTable } from '../../../../src/cluster/requests/routing/routeTable.js';
 import { PHASE, SERVES } from '../../../../src/cluster/shared/durableState.js';
+import { ReplicationProgress } from '../../../../src/cluster/shared/replicationProgress.js';
 import { LocalClient } from '../../../../src/pipeline/sessions/localClient.js';
 import { DIRECT } from '../../../../src/pipeline/stage.js';
 import { isCall, isReadModifyWrite } from '../../../../src/protocol/commands.js';
@@ -25,6 +26,7 @@ import { applyChange, type Change, ChangeError } from '../../../../src/topology/
 import { type MasterState, NORMAL_STATE } from '../../../../src/topology/masters.js';
 import { durablePartitionOf } from '../../../../src/topology/replicaSets.js';
 import type { Member, Partitioner, Strategy, Topology } from '../../../../src/topology/topology.js';
+import { ClusterView } from '../../../../src/topology/view.js';
 import { frameOf } from '../../../e2e/support/rawSocket.js';
 import { effort, replayLine, seed } from '../../../support/seed.js';
 import { byTier } from '../../../support/tier.js';
@@ -296,4 +298,35 @@ describe.each([
     }
     expect([...unused], replayLine(FILE)).toEqual([]);
   });
+});
+
+test('no thread reads its copy once another sends edits to the successor of the master', () => {
+  const progress = ReplicationProgress.create(1);
+  const topology = firstOf('multi-master', 'hash');
+  const startThread = () => {
+    const view = new ClusterView();
+    view.identify(SELF);
+    view.setTopology(topology);
+    view.confirm();
+    view.settle();
+    return { view, table: new RouteTable({ view, progress }) };
+  };
+  const [ahead, behind] = [startThread(), startThread()];
+  const ownersOf = (key: Uint8Array) => ahead.view.route(key).map(({ id }) => id);
+  const key = KEYS.find((it) => ownersOf(it).join() === 'a,c,b') as Uint8Array;
+  const session = Object.assign(new LocalClient(CLIENT), { routesToMaster: true });
+  const pathsOn = ({ table }: typeof ahead) => {
+    table.refresh();
+    return table.pathsOf(session, key, 0, key.length, true);
+  };
+  for (const { view } of [ahead, behind]) {
+    view.setDown(['a']);
+    view.setTopology(applyChange(topology, { kind: 'setDemoted', id: 'a', demoted: true }));
+  }
+  expect(pathsOn(behind).read).toBe('local');
+
+  ahead.view.confirm();
+  ahead.view.settle();
+  expect(pathsOn(ahead).readModifyWrite).toMatchObject({ id: 'c' });
+  expect(pathsOn(behind).read).toMatchObject({ id: 'c' });
 });
