@@ -65,10 +65,10 @@ export interface ReplicationFiles
 export interface DataPlaneDeps
   extends ReplicationFiles,
     Pick<ReplicatorDeps, keyof NodeContext | 'credentials' | 'makeLink' | 'limits'>,
-    Pick<RepairSchedulerDeps, 'links' | 'isEmpty' | 'hasUnsavedTopology' | 'failureTimeoutMs'>,
+    Pick<RepairSchedulerDeps, 'links' | 'isEmpty' | 'failureTimeoutMs'>,
     Pick<
       DurableReplicationDeps,
-      'rpc' | 'positions' | 'propose' | 'migrationRate' | 'topologyVersion'
+      'rpc' | 'positions' | 'propose' | 'migrationRate' | 'topologyVersion' | 'hasUnsavedTopology'
     > {
   readonly store: Store;
   readonly clusterClear: ClusterClear;

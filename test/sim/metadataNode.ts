@@ -20,6 +20,7 @@ import type { DynamicBootstrap } from '../../src/topology/bootstrap.js';
 import type { Strategy } from '../../src/topology/topology.js';
 import { memberOf } from '../../src/topology/topology.js';
 import { ClusterView } from '../../src/topology/view.js';
+import { SILENT_LOG } from '../support/silentLog.js';
 import type { Host, Process } from './host.js';
 import { addressOf, createMemberNode, type MemberOptions } from './memberNode.js';
 
@@ -168,7 +169,9 @@ export function createMetadataNode(host: Host, options: MetadataNodeOptions): Me
     view,
     controller,
     timers,
+    log: SILENT_LOG,
     hasDelivered: () => true,
+    hasHandedOver: () => true,
     isRecovering: options.isRecovering ?? (() => false),
     isRaftVoter: () => strong?.groups.isVoter === true,
   });

@@ -826,7 +826,7 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
   'decommission-before-raft': {
     scenario: 'strong-cases',
     file: 'src/cluster/metadata/decommission.js',
-    find: 'isRaftVoter?.()',
+    find: 'isRaftVoter()',
     replace: 'false',
     description: 'a node is decommissioned while Raft groups need its vote',
   },

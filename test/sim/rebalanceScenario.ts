@@ -27,6 +27,7 @@ import { ownersOf, placementOf } from '../../src/topology/placement.js';
 import type { Layout, Topology } from '../../src/topology/topology.js';
 import { topologyDigest } from '../../src/topology/topologyCodec.js';
 import { ClusterView } from '../../src/topology/view.js';
+import { SILENT_LOG } from '../support/silentLog.js';
 import { FaultInjector } from './faults.js';
 import type { Host } from './host.js';
 import { randomProfiles } from './hostProfile.js';
@@ -125,6 +126,9 @@ class RebalanceScenario {
         isRecovering: () => false,
         isController: () => controller.isActive,
         commit: (version) => metadata.propose({ kind: 'commit', version }),
+        minThreadVersion: () => Number.POSITIVE_INFINITY,
+        durable: () => undefined,
+        onComplete: () => undefined,
         onStreamEvent: () => undefined,
         bytesPerSecond: 20_000,
       });
@@ -133,7 +137,11 @@ class RebalanceScenario {
         view,
         controller,
         timers,
+        log: SILENT_LOG,
         hasDelivered: () => true,
+        hasHandedOver: () => true,
+        isRecovering: () => false,
+        isRaftVoter: () => false,
       });
       this.#serve(gossip, view, data);
       this.#nodes.set(host, { host, gossip, view, metadata, rebalancer, decommission, data });

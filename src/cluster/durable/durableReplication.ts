@@ -58,7 +58,7 @@ export interface DurableReplicationDeps
   readonly store: Pick<Store, 'openAllFeeds' | 'arenas'>;
   readonly clusterClear: Pick<ClusterClear, 'versions' | 'hasLocalClears'>;
   readonly rpc: Rpc;
-  readonly hasUnsavedTopology?: (() => boolean) | undefined;
+  readonly hasUnsavedTopology: () => boolean;
   /** The lowest topology version in use by any thread of this node. */
   readonly topologyVersion: () => number;
 }
@@ -423,7 +423,7 @@ export class DurableReplication {
     if (!term.isSettled) this.#settle(term);
     // Claims wait until the topology is saved. Otherwise this node could restart in an earlier one,
     // and would then accept the deposed master again.
-    const mayClaim = term.isSettled && !this.#deps.hasUnsavedTopology?.();
+    const mayClaim = term.isSettled && !this.#deps.hasUnsavedTopology();
     // Clears from before this node joined would make its store reject a master's older keys, so it
     // accepts no claim until those clears have ended.
     const isOpen = mayClaim && !clusterClear.hasLocalClears;

@@ -42,7 +42,7 @@ export interface FailoverDeps
   readonly links: Pick<LinkMonitor, 'reaches' | 'isBroken'>;
   readonly lease: Pick<MasterLease, 'mayActAlone' | 'actsAlone' | 'wait' | 'absentee'>;
   /** See `DurableReplication.hasCaughtUp`. */
-  readonly hasDurableWrites?: () => boolean;
+  readonly hasDurableWrites: () => boolean;
   readonly propose: (change: Change) => void;
   /** Whether this node may have lost acknowledged writes that node `id` still has. */
   readonly mayBeMissingWritesFrom: (id: string) => boolean;
@@ -152,7 +152,7 @@ export class Failover {
       isReachedBy: (id) => handover.isReachedBy(id),
       reaches: (id) => links.reaches(id),
       isBroken: (from, to) => links.isBroken(from, to),
-      hasDurableWrites: () => hasDurableWrites?.() !== false,
+      hasDurableWrites,
     };
   }
 

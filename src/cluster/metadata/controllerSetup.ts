@@ -48,17 +48,17 @@ export interface ControllerSetupDeps
   readonly log: Logger;
   readonly view: ClusterView;
   /** Called before any thread has the topology. */
-  readonly beforeTopology?: (topology: Topology) => void;
+  readonly beforeTopology: (topology: Topology) => void;
   /** Metadata consensus has stopped because of a fatal error. */
   readonly onFailure: (error: Error) => void;
   /** The node has no state for its cluster, so any data it once held may be lost. */
   readonly onEmptyState: () => void;
   /** Called when the reason why the node has no cluster changes. */
-  readonly onWaitReason?: ((reason: string) => void) | undefined;
+  readonly onWaitReason: (reason: string) => void;
   /** See `ReconcilePolicy`. */
-  readonly hasLostState?: (id: string) => boolean;
+  readonly hasLostState: (id: string) => boolean;
   /** Whether a member's disk keeps it from taking writes. */
-  readonly isReadOnly?: (id: string) => boolean;
+  readonly isReadOnly: (id: string) => boolean;
 }
 
 /** The configured seeds or, without any, this node alone. */
@@ -190,14 +190,14 @@ export function setUpController(deps: ControllerSetupDeps): Controller {
         onTopology: (topology) => {
           logTopology(topology, gossip.self.id, log);
           warnIgnored(topology);
-          deps.beforeTopology?.(topology);
+          deps.beforeTopology(topology);
           view.setTopology(topology);
         },
         onRejected: (change, reason) =>
           log.warn({ change: change.kind, reason }, 'topology change rejected'),
         onWaiting: (reason) => log.warn({ reason }, 'waiting to join a cluster'),
         onWaitReason: (reason, isConflict) => {
-          deps.onWaitReason?.(reason);
+          deps.onWaitReason(reason);
           if (isConflict) log.error({ reason }, 'nodes disagree on the bootstrap settings');
           else if (config.cluster.bootstrapExpect !== undefined)
             log.info({ reason }, 'waiting to bootstrap or join a cluster');

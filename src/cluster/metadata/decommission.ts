@@ -26,18 +26,18 @@ export interface DecommissionDeps {
   readonly view: ClusterView;
   readonly controller: Pick<Controller, 'suspendJoining' | 'resumeJoining'> & {
     readonly metadata: Pick<MetadataService, 'propose'>;
-    readonly departures?: Pick<Departures, 'setHasLeft'>;
+    readonly departures: Pick<Departures, 'setHasLeft'>;
   };
   readonly timers: Timers;
-  readonly log?: Logger;
+  readonly log: Logger;
   /** Whether node `id` has all writes made here before the latest topology was known. */
   readonly hasDelivered: (id: string) => boolean;
-  /** Whether the owners have been offered this node's keys. Absent if nodes have no data. */
-  readonly hasHandedOver?: () => boolean;
-  /** Whether node `id` may have lost writes. Absent if nodes never lose data. */
-  readonly isRecovering?: (id: string) => boolean;
+  /** Whether the owners have been offered this node's keys. */
+  readonly hasHandedOver: () => boolean;
+  /** Whether node `id` may have lost writes. */
+  readonly isRecovering: (id: string) => boolean;
   /** Whether a Raft group still counts on this node's vote. */
-  readonly isRaftVoter?: (() => boolean) | undefined;
+  readonly isRaftVoter: () => boolean;
 }
 
 export class Decommission {
@@ -97,19 +97,19 @@ export class Decommission {
       this.#timer?.cancel();
       this.#timer = undefined;
       controller.resumeJoining();
-      controller.departures?.setHasLeft(false);
+      controller.departures.setHasLeft(false);
     } else if (view.memberOf(self) === undefined) {
       this.#timer?.cancel();
-      controller.departures?.setHasLeft(this.#isFinal);
+      controller.departures.setHasLeft(this.#isFinal);
       timers.after(LINGER_MS, () => this.#finished.resolve());
     } else {
       const step = this.#nextStep(topology);
       const waitsFor = typeof step === 'string' ? step : 'a majority to accept the next step';
       this.#waitsFor = waitsFor;
-      if (waitsFor !== before) log?.info({ waitsFor }, 'decommissioning is waiting');
+      if (waitsFor !== before) log.info({ waitsFor }, 'decommissioning is waiting');
       if (typeof step === 'string') return;
       // First, because the node may crash before it learns of its removal.
-      if (step.kind === 'remove') controller.departures?.setHasLeft(this.#isFinal);
+      if (step.kind === 'remove') controller.departures.setHasLeft(this.#isFinal);
       controller.metadata.propose(step);
     }
   }
@@ -123,7 +123,7 @@ export class Decommission {
     const weight = memberOf(target, id)?.weight ?? 0;
     if (weight > 0) {
       // An owner that stays streams nothing, so it can get its lost writes only from an owner.
-      const recovering = livePeers(target.members).filter((peer) => isRecovering?.(peer));
+      const recovering = livePeers(target.members).filter((peer) => isRecovering(peer));
       if (recovering.length > 0) return `${recovering.join(', ')} to recover`;
       return { kind: 'setWeight', id, weight: 0 };
     }
@@ -131,8 +131,8 @@ export class Decommission {
     const cause = down.length > 0 ? ` (down: ${down.join(', ')})` : '';
     if (previous !== undefined) return `the migration to end${cause}`;
     // No migration covers the keys that this node has brought from another cluster.
-    if (hasHandedOver?.() === false) return `the owners to confirm its keys${cause}`;
-    if (isRaftVoter?.()) return `other nodes to take over its strong shards${cause}`;
+    if (!hasHandedOver()) return `the owners to confirm its keys${cause}`;
+    if (isRaftVoter()) return `other nodes to take over its strong shards${cause}`;
     // The peers would reject its writes after the removal.
     const behind = livePeers(view.inSyncMembers).filter((peer) => !hasDelivered(peer));
     return behind.length > 0 ? `${behind.join(', ')} to get its writes` : { kind: 'remove', id };

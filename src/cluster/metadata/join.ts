@@ -25,7 +25,7 @@ export interface JoinServiceDeps {
   readonly rpc: AdminRpc;
   readonly view: ClusterView;
   readonly controller: Pick<Controller, 'metadata' | 'departures' | 'dissolve' | 'requireEmpty'>;
-  readonly holdsStrongKeys?: (() => boolean) | undefined;
+  readonly holdsStrongKeys: () => boolean;
   readonly discovery: Discovery;
   /** This node's gossip address. */
   readonly ownAddress: string;
@@ -128,7 +128,7 @@ export class JoinService {
     if (pending.length > 0 && !hosts.some((host) => pending.includes(host))) {
       return 'the node is already joining another cluster and is waiting to be admitted';
     }
-    if (pending.length === 0 && discardStrongKeys !== true && holdsStrongKeys?.()) {
+    if (pending.length === 0 && discardStrongKeys !== true && holdsStrongKeys()) {
       return (
         'the node has strong keys or locks, which it would lose: add the other node to it ' +
         'instead, or confirm with "orlop cluster add --discard-strong-keys"'

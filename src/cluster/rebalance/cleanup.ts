@@ -44,7 +44,7 @@ export interface CleanupDeps
   readonly client: Pick<RepairClient, 'storeOf'>;
   readonly lane: { changeCount(): number };
   /** Called before keys are dropped. If it returns false, the pass is put off. */
-  readonly beforePass?: () => boolean;
+  readonly beforePass: () => boolean;
   /** Delay after a topology change. Defaults to one minute. */
   readonly delayMs?: number | undefined;
 }
@@ -129,7 +129,7 @@ export class Cleanup {
     const changeCount = this.#deps.lane.changeCount();
     this.#dueMs = clock.monotonicMs() + REPEAT_MS;
     if (changeCount === this.#cleanCount) return;
-    if (this.#deps.beforePass?.() === false) {
+    if (!this.#deps.beforePass()) {
       this.#dueMs = clock.monotonicMs() + this.#delayMs;
       return;
     }

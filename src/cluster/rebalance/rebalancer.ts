@@ -39,7 +39,7 @@ import {
 
 export interface RebalancerDeps extends Pick<NodeContext, 'clock' | 'timers' | 'view'> {
   /** The lowest topology version in use by any thread of this node. */
-  readonly minThreadVersion?: () => number;
+  readonly minThreadVersion: () => number;
   /** The boot id of this process: 16 hex digits. */
   readonly bootId: string;
   readonly rpc: Rpc;
@@ -48,13 +48,13 @@ export interface RebalancerDeps extends Pick<NodeContext, 'clock' | 'timers' | '
   /** Whether this node may have lost writes that it acknowledged. */
   readonly isRecovering: () => boolean;
   /** Copies the durable databases, if there are any. */
-  readonly durable?: () => Pick<DurableReplication, 'masters' | 'mayCommitMigration'> | undefined;
+  readonly durable: () => Pick<DurableReplication, 'masters' | 'mayCommitMigration'> | undefined;
   /** Whether this node is the active controller. */
   readonly isController: () => boolean;
   /** Proposes to commit the migration of topology `version`. */
   readonly commit: (version: number) => void;
   /** All incoming partitions are here. Called repeatedly until the migration is committed. */
-  readonly onComplete?: () => void;
+  readonly onComplete: () => void;
   readonly onStreamEvent: (event: 'started' | 'complete' | 'interrupted', task: StreamTask) => void;
   /** Rate limit for incoming data. */
   readonly bytesPerSecond: number;
@@ -176,10 +176,9 @@ export class Rebalancer {
   report(): MigrationReport {
     const { cluster = NO_DIGEST, version: own = 0 } = this.#deps.view.topology ?? {};
     const { bootId, isRecovering, minThreadVersion, durable } = this.#deps;
-    const version = Math.min(own, minThreadVersion?.() ?? own);
+    const version = Math.min(own, minThreadVersion());
     const progress = this.#plan.progress((source) => this.#stateOf(source));
-    const complete =
-      progress.done === progress.total && durable?.()?.mayCommitMigration() !== false;
+    const complete = progress.done === progress.total && durable()?.mayCommitMigration() !== false;
     return { bootId, cluster, version, complete, recovering: isRecovering(), ...progress };
   }
 
@@ -229,7 +228,7 @@ export class Rebalancer {
       isConsecutive && leaving === this.#previousOwnership ? this.#plan : undefined;
     this.#previousOwnership = leaving;
     if (previousPlan === undefined) this.#started.clear();
-    const masters = this.#deps.durable?.()?.masters ?? [];
+    const masters = this.#deps.durable()?.masters ?? [];
     this.#targets = [...new Set([...migrations.map(({ target }) => target), ...masters])];
     this.#plan = new StreamPlan(
       migrations.filter(({ target }) => target === self),
@@ -252,7 +251,7 @@ export class Rebalancer {
       else this.#reports.delete(id);
     }
     this.#startStreams();
-    if (this.report().complete) this.#deps.onComplete?.();
+    if (this.report().complete) this.#deps.onComplete();
     if (isController()) this.#commitIfComplete(topology);
   }
 

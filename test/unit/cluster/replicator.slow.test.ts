@@ -129,6 +129,7 @@ function open(
     limits: OUTBOX_LIMITS,
     hintMemoryBytes: 64 * MIB,
     propose: ignore,
+    hasUnsavedTopology: () => false,
     migrationRate: () => MIB,
     onHousekeeping: ignore,
     store: rig.store,

@@ -67,6 +67,7 @@ class Node {
       ownDataWait: () => this.failover.ownDataWait(),
     });
     this.failover = new Failover({
+      hasDurableWrites: () => true,
       ...shared,
       handover,
       lease,

@@ -53,6 +53,7 @@ class Pair {
       timers: systemTimers,
       log: SILENT,
       delayMs,
+      beforePass: () => true,
       lane: this.a.lane,
       sendLocal: senderFor(this.a),
       sendLocalBatch: batchSenderFor(this.a),

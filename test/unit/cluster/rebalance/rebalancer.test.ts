@@ -48,6 +48,9 @@ function rig(strategy: Strategy, replicas = 2, stream = completeImmediately, own
       isRecovering: () => false,
       isController: () => id === 'a',
       commit: (version) => void committed.push(version),
+      minThreadVersion: () => Number.POSITIVE_INFINITY,
+      durable: () => undefined,
+      onComplete: () => undefined,
       onStreamEvent: () => undefined,
       bytesPerSecond: 1,
     });
