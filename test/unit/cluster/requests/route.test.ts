@@ -328,5 +328,6 @@ test('no thread reads its copy once another sends edits to the successor of the 
   ahead.view.confirm();
   ahead.view.settle();
   expect(pathsOn(ahead).readModifyWrite).toMatchObject({ id: 'c' });
-  expect(pathsOn(behind).read).toMatchObject({ id: 'c' });
+  expect(pathsOn(behind).read).toBe('dispatcher');
+  expect(behind.view.hasLostMaster(key)).toBe(false);
 });
