@@ -175,11 +175,7 @@ export function createMetadataNode(host: Host, options: MetadataNodeOptions): Me
     isRecovering: options.isRecovering ?? (() => false),
     isRaftVoter: () => strong?.groups.isVoter === true,
   });
-  timers.every(COMMIT_INTERVAL_MS, () => {
-    const { previous, version = 0 } = view.topology ?? {};
-    if (previous !== undefined && controller.isActive)
-      metadata.propose({ kind: 'commit', version });
-  });
+  commitMigrations(host, view, controller);
   gossip.start();
   const stop = (): void => {
     controller.stop();
@@ -187,6 +183,15 @@ export function createMetadataNode(host: Host, options: MetadataNodeOptions): Me
   };
   const parts = { host, gossip, view, controller, joinService, decommission };
   return { ...parts, waitReasons, recoveringIn, stop };
+}
+
+/** These nodes have no keys to move, so each migration is complete at once. */
+function commitMigrations({ timers }: Host, view: ClusterView, controller: Controller): void {
+  timers.every(COMMIT_INTERVAL_MS, () => {
+    const { previous, version = 0 } = view.topology ?? {};
+    if (previous !== undefined && controller.isActive)
+      controller.metadata.propose({ kind: 'commit', version });
+  });
 }
 
 /** Formats a node's topology as a cluster id prefix and the member ids: `3f2a a b`. */
