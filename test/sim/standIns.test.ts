@@ -119,3 +119,20 @@ it.each(['master', 'third'] as const)(
     expect(replies).toEqual(Array(4).fill('new'));
   },
 );
+
+it('a master that froze with a majority serves nothing that was replaced meanwhile', async () => {
+  const { cluster, call, master, second, third } = await start();
+  for (const id of [master, second]) await cluster.freeze(id);
+  await cluster.sleep(8_000);
+  expect(await call(third, 'SET', KEY, 'new')).toBe('OK');
+  // The third owner's hint is slower than the lease from the second.
+  cluster.extraDelayMs = 100;
+  for (const id of [master, second]) cluster.thaw(id);
+  const replies: RespValue[] = [];
+  for (let reads = 0; reads < 100; reads++) {
+    cluster.call(master, CACHE, [['GET', KEY]], (reply) => replies.push(reply));
+    await cluster.sleep(50);
+  }
+  expect(replies).toContain('new');
+  expect(replies).not.toContain('old');
+});

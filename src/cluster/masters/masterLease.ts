@@ -339,7 +339,7 @@ export class MasterLease {
   }
 
   #onResponse(round: Round, from: string, response: LeaseResponse): void {
-    const { view, onChange } = this.#deps;
+    const { view, progress, onChange } = this.#deps;
     const { responders, grantors, start } = round;
     responders.add(from);
     if (response === 'granted') grantors.add(from);
@@ -349,7 +349,9 @@ export class MasterLease {
       this.#bypassed = [...new Set([...this.#bypassed, view.self])];
     if (!view.isMajority((id) => responders.has(id))) return;
     this.#unansweredTicks = 0;
-    if (round.term === this.#term && view.isMajority((id) => grantors.has(id))) {
+    // A pause of a majority demotes none of it, although the other owners take its plain writes.
+    const isCurrent = round.term === this.#term && !progress.replicaState.isResuming;
+    if (isCurrent && view.isMajority((id) => grantors.has(id))) {
       this.#quorum ??= [...grantors];
       if (start.monotonicMs >= (this.#start?.monotonicMs ?? 0)) this.#start = start;
       this.#publish();

@@ -13,6 +13,7 @@
  *  128 UNCONFIRMED     may belong to another cluster than its own (`Controller`); not reported
  *  256 JOINING         must stay empty until another cluster admits it (`JoinCheck`); not reported
  *  512 MAY_REJOIN      is unconfirmed, and its keys may enter that other cluster; not reported
+ * 1024 RESUMING        is catching up after a pause of its process; not reported
  */
 
 const LOST_WRITES = 1;
@@ -25,6 +26,8 @@ const OLD_TOPOLOGY = 64;
 const UNCONFIRMED = 128;
 const JOINING = 256;
 const MAY_REJOIN = 512;
+const RESUMING = 1024;
+const UNREPORTED = STARTING | UNCONFIRMED | JOINING | MAY_REJOIN | RESUMING;
 
 const FLAGS = 0;
 const LEASE_END = 1;
@@ -55,7 +58,7 @@ export class ReplicaState {
 
   /** The flags reported to peers; 0 for a healthy replica. */
   get flags(): number {
-    return Atomics.load(this.#words, FLAGS) & ~(STARTING | UNCONFIRMED | JOINING | MAY_REJOIN);
+    return Atomics.load(this.#words, FLAGS) & ~UNREPORTED;
   }
 
   /**
@@ -77,6 +80,10 @@ export class ReplicaState {
 
   get isStarting(): boolean {
     return this.#has(STARTING);
+  }
+
+  get isResuming(): boolean {
+    return this.#has(RESUMING);
   }
 
   /** Whether this node must serve neither strong keys nor any level above `one`. */
@@ -140,9 +147,9 @@ export class ReplicaState {
     this.#set(GRACE_EXCEEDED, exceeded);
   }
 
-  /** Clearing the flag also clears REJOINING. */
+  /** Clearing the flag also clears REJOINING and RESUMING. */
   setCatchingUp(catchingUp: boolean): void {
-    this.#set(catchingUp ? CATCHING_UP : CATCHING_UP | REJOINING, catchingUp);
+    this.#set(catchingUp ? CATCHING_UP : CATCHING_UP | REJOINING | RESUMING, catchingUp);
   }
 
   /** At startup the cluster may have moved on, and the live members are not known yet. */
@@ -152,7 +159,7 @@ export class ReplicaState {
 
   /** After a pause, the latest news of a member may be that it has left, although it is back. */
   markResuming(): void {
-    this.#set(STARTING, true);
+    this.#set(STARTING | RESUMING, true);
   }
 
   /** Called once the live members are known. */
