@@ -21,14 +21,15 @@ async function countKeptKeys(
   hintBytes: number,
   restarted: readonly string[],
   missed: readonly Command[] = PAGES.map((key) => ['SET', key, PAGE]),
+  { returnsSmaller = false } = {},
 ): Promise<number> {
   const world = new World(1);
   for (let n = 0; n < 3; n++) world.addHost();
   const cluster = new SimulatedQueueCluster(world, { 'max-value': '32kb', policy: 'lru' }, 0);
   cluster.hintMemoryBytes = hintBytes;
   const workload = new QueueWorkload(cluster, seededRandom(1), 'q');
-  const start = (id: string): Promise<void> => {
-    cluster.storeSize = { memoryBytes: (id === 'n1' ? 8 : 1.5) * MIB, segmentBytes: 32 * KIB };
+  const start = (id: string, mib = id === 'n1' ? 8 : 1.5): Promise<void> => {
+    cluster.storeSize = { memoryBytes: mib * MIB, segmentBytes: 32 * KIB };
     return cluster.start(id);
   };
   const stop = async (id: string): Promise<void> => {
@@ -54,11 +55,17 @@ async function countKeptKeys(
   for (const id of cluster.members) await start(id);
   await settle();
   for (const key of KEYS) await send(['SET', key, 'value']);
+  for (const key of returnsSmaller ? PAGES : []) await send(['SET', key, PAGE]);
   await settle();
   await stop('n1');
   for (const command of missed) await send(command);
   await cluster.sleep(cluster.lagMs);
   expect([countOn('n2'), countOn('n3')]).toEqual([0, 0]);
+  if (returnsSmaller) {
+    await start('n1', 1.5);
+    await settle();
+    await stop('n1');
+  }
   for (const id of restarted) await stop(id);
   for (const id of [...restarted, 'n1']) await start(id);
   await settle();
@@ -77,6 +84,10 @@ it('keeps them also if the nodes with its hints restart in order', VARIANT, asyn
 
 it('a node that has missed more drops the keys that the others have evicted', async () => {
   expect(await countKeptKeys(100 * KIB, [])).toBe(0);
+});
+
+it('drops them also if they are only in its log until a later start', async () => {
+  expect(await countKeptKeys(100 * KIB, [], undefined, { returnsSmaller: true })).toBe(0);
 });
 
 it('drops them also after a missed touch, whose version is as old as its value', async () => {

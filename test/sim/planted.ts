@@ -392,7 +392,7 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
     scenario: 'replaced',
     from: 11,
     file: 'src/cluster/repair/forgetting.js',
-    find: 'gap.untilMs <= gap.fromMs',
+    find: 'gap.untilMs === 0',
     replace: 'true',
     description: 'a node keeps the keys whose newer writes were lost and evicted',
   },

@@ -13,6 +13,9 @@
  * Both conditions are rare together, and a cache that is not full meets neither. A dropped key
  * leaves no tombstone, because it may be valid. Keys are dropped before the repair counts, and so
  * before a node that catches up becomes a master or passes its keys on.
+ *
+ * The check sees only the keys in memory, but a later start may load evicted ones from the log. So
+ * a node that has any remembers the gap, and checks the older keys again after each start.
  */
 import { FEATURES } from '../../base/clusterVersion.js';
 import { all, interrupt, pause, type Task } from '../../base/task.js';
@@ -46,7 +49,7 @@ export interface ForgettingDeps extends Omit<NodeContext, 'random'> {
   readonly sendLocalBatch: SendBatch;
   readonly store: Pick<Store, 'highestEvictedVersion' | 'markEvicted' | 'adoptWatermarks'>;
   readonly hints: Pick<HintBuffer, 'countFor' | 'needsRepair'>;
-  readonly lostWrites: Pick<LostWrites, 'untilMs' | 'peersSince'>;
+  readonly lostWrites: Pick<LostWrites, 'untilMs' | 'peersSince' | 'note' | 'notedMs'>;
   /** Whether the store had no keys at the start. */
   readonly isEmpty: boolean;
   /** The members that this node knew when it last ran. */
@@ -69,12 +72,15 @@ const HINT_WAIT = { polls: 100, intervalMs: 100 };
 export class Forgetting {
   readonly #deps: ForgettingDeps;
   readonly #startMs: number;
+  /** The end of the last gap after which an earlier run may have left old values in the log. */
+  readonly #loggedGapMs: number;
 
   constructor(deps: ForgettingDeps) {
     const { view, clock, progress } = deps;
     const { unaskedMs } = deps.record;
     this.#deps = deps;
     this.#startMs = Math.floor(clock.nowMs());
+    this.#loggedGapMs = deps.lostWrites.notedMs(view.self);
     for (const id of deps.earlierPeers) unaskedMs.set(id, this.#startMs);
     let down = view.down;
     for (const id of down) unaskedMs.set(id, this.#startMs);
@@ -107,21 +113,25 @@ export class Forgetting {
    * keys up to `sinceMs`. Is interrupted if a node that it needs does not answer.
    */
   *afterRepair(peer: string, selection: Selection, sinceMs: number): Task {
-    const { view, log } = this.#deps;
+    const { view, log, progress, store, lostWrites } = this.#deps;
     const { topology } = view;
     if (topology === undefined || selectsNothing(selection)) return;
     // Nothing is stored in another form, so this does not wait for a raise of the cluster version.
     if (highestCommonVersion(membersOf(topology)) < FEATURES.forgetting) return;
     const { evictedFromMs } = (yield* this.#ask(peer, sinceMs)) ?? interrupt();
     if (evictedFromMs === undefined) return;
-    const gap = yield* this.#findGap(evictedFromMs);
-    if (gap.untilMs <= gap.fromMs) return;
+    const found = yield* this.#findGap(evictedFromMs);
+    const isNew = found.untilMs > found.fromMs;
+    const loggedMs = progress.replicaState.awaitsFirstRepair ? this.#loggedGapMs : 0;
+    const gap = { ...found, untilMs: Math.max(isNew ? found.untilMs : 0, loggedMs) };
+    if (gap.untilMs === 0) return;
     let dropped = 0;
     const dropFrom = (frame: Uint8Array) => this.#dropUnconfirmed(peer, frame, gap);
     yield* walk(this.#deps.sendLocal, selection, OFFERS, function* ({ frame }) {
       dropped += yield* dropFrom(frame);
     });
     if (view.topology?.epoch !== topology.epoch) interrupt();
+    if (isNew && store.highestEvictedVersion > 0n) lostWrites.note(view.self);
     if (dropped > 0) log.info({ peer, dropped }, 'dropped keys whose newer writes may be lost');
   }
 

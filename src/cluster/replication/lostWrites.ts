@@ -51,13 +51,18 @@ export class LostWrites {
     this.#byPeer = new Map(saved?.byPeer);
   }
 
-  /** Records that some of the writes so far will never be sent to a peer. */
+  /** Records that some of the writes so far will never reach a peer, or this node's own log. */
   note(id: string): void {
     this.#byPeer.set(id, Math.ceil(this.#deps.clock.nowMs()));
   }
 
   untilMs(id: string): number {
-    return Math.max(this.#allMs, this.#byPeer.get(id) ?? 0);
+    return Math.max(this.#allMs, this.notedMs(id));
+  }
+
+  /** The time of the last `note`, which only an orderly stop keeps. */
+  notedMs(id: string): number {
+    return this.#byPeer.get(id) ?? 0;
   }
 
   /** The peers that have lost writes after a time, not counting what a crash has lost for all. */

@@ -89,7 +89,12 @@ class Fixture {
       isEmpty: false,
       hasKeptKeys: true,
       hints: { countFor: () => 0, needsRepair: () => false },
-      lostWrites: { untilMs: () => 0, peersSince: () => [] },
+      lostWrites: {
+        untilMs: () => 0,
+        peersSince: () => [],
+        note: () => undefined,
+        notedMs: () => 0,
+      },
       store: this.a.rig.store,
       connected: (id) => (id === 'b' ? peer : undefined),
       rpc: this.#links(),
