@@ -107,10 +107,10 @@ describe('replica roles', () => {
 });
 
 describe('an epoch fence', () => {
-  test('carries the sender and its epoch', () => {
+  test('carries its epoch', () => {
     const fence = encodeFence(7, 'node-1', 12);
     const frame = Buffer.concat([fence, Buffer.from('rest')]);
-    expect(decodeFence(frame)).toEqual({ id: 7, from: 'node-1', epoch: 12, end: fence.length });
+    expect(decodeFence(frame)).toEqual({ id: 7, epoch: 12, end: fence.length });
     expect(decodeFence(frame.subarray(0, 10))).toBeUndefined();
     expect(decodeFence(Buffer.alloc(40))).toBeUndefined();
   });

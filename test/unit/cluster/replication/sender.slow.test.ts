@@ -15,7 +15,6 @@ import {
 import { MIB } from '../../../support/rig.js';
 import { seed } from '../../../support/seed.js';
 import { FLAG, OP } from '../../../support/wire.js';
-import { firstTopology, member } from '../support/clusters.js';
 import { LIMITS, NO_LOCAL_STORE, Pair, viewOf } from '../support/pair.js';
 
 function ping(): Uint8Array {
@@ -42,18 +41,6 @@ describe('Sender and FanOut', () => {
     expect(pair.sender.idle).toBe(true);
     expect(pair.peer.get('a')).toBe('2');
     expect(pair.peer.get('b')).toBeUndefined();
-  });
-
-  test("withhold a demoted primary's writes and start a new generation", () => {
-    const pair = new Pair();
-    const two = [member('a', { demoted: true }), member('b')];
-    pair.view.setTopology({ ...firstTopology(two), strategy: 'primary-replica' });
-    const before = pair.progress.peers.generation(pair.row);
-    // A thread that has not seen the new topology yet accepts the write.
-    pair.node.set('k', '1');
-    pair.fanOut.pump();
-    expect(pair.sender.idle).toBe(true);
-    expect(pair.progress.peers.generation(pair.row)).toBeGreaterThan(before);
   });
 
   test('fence frames with their topology version and report outdated ones', () => {

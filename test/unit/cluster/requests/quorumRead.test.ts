@@ -49,6 +49,7 @@ function read(down = '', budgetBytes = 100, catchingUp = '') {
     memberOf: (id: string) => owners.find((owner) => owner.id === id),
     isAlive: (id: string) => !down.includes(id),
     isInSync: () => true,
+    countsCopyOf: () => true,
   };
   const forwarder = {
     canReach: () => true,
@@ -60,7 +61,7 @@ function read(down = '', budgetBytes = 100, catchingUp = '') {
     view,
     forwarder,
     timers,
-    progress: { countsForQuorum: true, peers: { isCatchingUp } },
+    progress: { countsForQuorum: true, mayBeStale: isCatchingUp },
   };
   const request: QuorumReadRequest = {
     key: Buffer.from('key'),

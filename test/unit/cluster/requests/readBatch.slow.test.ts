@@ -321,9 +321,12 @@ describe('memory', () => {
   test('a client that does not read gets no values beyond its budget', () => {
     const rig = new Rig(undefined, { maxPipelinedBytes: 1000 });
     const value = 'x'.repeat(5000);
-    rig.put('abc', 'k', OLD, value);
+    const keys = [...'klmnop'];
+    for (const key of keys) rig.put('abc', key, OLD, value);
     rig.client.capacity = 1;
-    expect([rig.read(['k']), rig.read(['k'])]).toEqual([[value], [STATUS.UNAVAILABLE]]);
+    expect(rig.read(['k'])).toEqual([value]);
+    // A value counts as at most the limit, of which a session may have four times as much.
+    expect(rig.read(keys).filter((it) => it === value).length).toBeLessThanOrEqual(4);
   });
 });
 

@@ -169,7 +169,7 @@ const PEER_REQUESTS: Samples = {
   OP_FENCE: {
     write: () => encodeFence(1, 'a', 6),
     read: decodeFence,
-    meaning: { id: 1, from: 'a', epoch: 6, end: 29 },
+    meaning: { id: 1, epoch: 6, end: 29 },
   },
   OP_CLOCK: { write: () => CLOCK_REQUEST, read: keyOf, meaning: [wire.OP_CLOCK, bytesOf('')] },
   OP_FOR_MASTER: {
