@@ -183,12 +183,13 @@ export class KeyNamespace {
   }
 
   async #deleteAll(): Promise<void> {
-    for await (const page of this.#pages()) await this.client.delMany(page);
+    for await (const page of this.#pages('', true)) await this.client.delMany(page);
   }
 
-  async *#pages(start = ''): AsyncGenerator<string[], void> {
+  async *#pages(start = '', everyCopy = false): AsyncGenerator<string[], void> {
     const page: string[] = [];
-    for await (const key of this.client.scan({ prefix: this.key(start), pageSize: PAGE_SIZE })) {
+    const options = { prefix: this.key(start), pageSize: PAGE_SIZE, everyCopy };
+    for await (const key of this.client.scan(options)) {
       if (page.push(key) === PAGE_SIZE) yield page.splice(0);
     }
     yield page;

@@ -15,7 +15,7 @@ import type { View } from './view.js';
 export type KeyScanOptions = ScanOptions & MatchOptions & CallOptions;
 
 const OPTIONS = optionNames<ScanOptions & MatchOptions>(
-  { prefix: true, pageSize: true, match: true },
+  { prefix: true, pageSize: true, match: true, everyCopy: true },
   CALL_OPTIONS,
 );
 
@@ -33,7 +33,7 @@ export async function* scanPages<K>(
   flags = 0,
 ): AsyncGenerator<K[], void, undefined> {
   checkOptions(given, OPTIONS);
-  const { match, prefix, pageSize, ...call } = given ?? {};
+  const { match, prefix, pageSize, everyCopy = false, ...call } = given ?? {};
   const pattern = match === undefined ? undefined : patternOf(match);
   // The nodes filter by prefix only.
   const start: Key = prefix ?? literalPrefixOf(pattern);
@@ -47,7 +47,7 @@ export async function* scanPages<K>(
   };
   const discover = (): Promise<void> => submitter.call(pingRequest, readOk, call, true);
   const nameAt = textBytes(view.prefix).length;
-  const deps = { fetchPage, discover, database: view.scope.database };
+  const deps = { fetchPage, discover, database: view.scope.database, everyCopy };
   for await (const keys of scanCluster(view.shared.router, deps)) {
     const page: K[] = [];
     for (const key of keys) {

@@ -488,7 +488,7 @@ export class Namespace<V = unknown, In = V> extends Keyspace<V, NamespaceKey, In
 
   async #deleteListed(flags: number, options: CallOptions | undefined): Promise<void> {
     const page: Uint8Array[] = [];
-    const scan = { ...options, pageSize: CLEAR_PAGE_KEYS };
+    const scan = { ...options, pageSize: CLEAR_PAGE_KEYS, everyCopy: true };
     for await (const names of scanPages(this.#view, scan, (bytes) => bytes, flags)) {
       // The key that equals the prefix has no name in the namespace.
       for (const name of names) if (name.length > 0) page.push(name);

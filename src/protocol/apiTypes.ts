@@ -131,10 +131,15 @@ export interface ScanOptions {
   readonly pageSize?: number | undefined;
 }
 
-/** The option that a client's `scan` has besides. */
+/** The options that a client's `scan` has besides. */
 export interface MatchOptions {
   /** List only keys that match this glob pattern: `*`, `?`, `[a-z]`, and `\` to escape. */
   readonly match?: string | undefined;
+  /**
+   * Lists a key once for each node that has it. Set it to delete what is listed, because a replica
+   * may still have a key that its master has evicted. Default: false.
+   */
+  readonly everyCopy?: boolean | undefined;
 }
 
 /** Options of `clear`. */

@@ -86,7 +86,11 @@ function withoutNeedlessWait(router: Router, fetchPage: FetchPage): FetchPage {
  * failed. Later rounds yield only keys whose responsible node has failed since the round before.
  * Throws if some keys may have no reachable owner.
  */
-async function* scanOwners(router: Router, fetchPage: FetchPage, database: number) {
+async function* scanOwners(
+  router: Router,
+  fetchPage: FetchPage,
+  { database, everyCopy }: ScanDeps,
+) {
   // Avoids waiting for nodes that are known to be unreachable, if others have their keys.
   const failed = unreachableOwners(router);
   if (!router.canTolerate(failed)) failed.clear();
@@ -106,7 +110,7 @@ async function* scanOwners(router: Router, fetchPage: FetchPage, database: numbe
         if (!router.canTolerate(failed)) throw error;
       }
       yield keys.filter(
-        (key) => router.scanOwnerOf(key, skipped, database) === id && isMissing(key),
+        (key) => everyCopy || (router.scanOwnerOf(key, skipped, database) === id && isMissing(key)),
       );
     }
     skippedBefore = skipped;
@@ -116,6 +120,8 @@ async function* scanOwners(router: Router, fetchPage: FetchPage, database: numbe
 export interface ScanDeps {
   readonly fetchPage: FetchPage;
   readonly database: number;
+  /** Whether keys are taken from all nodes that have them. */
+  readonly everyCopy?: boolean;
   /** Resolves once the client has found out if it is talking to a cluster. */
   readonly discover: () => Promise<unknown>;
 }
@@ -123,8 +129,9 @@ export interface ScanDeps {
 /** Yields all keys of the cluster, or of the standalone node, in pages. */
 export async function* scanCluster(
   router: Router,
-  { fetchPage, database, discover }: ScanDeps,
+  deps: ScanDeps,
 ): AsyncGenerator<Uint8Array[], void, undefined> {
+  const { fetchPage, discover } = deps;
   if (!router.discovered) await discover();
   const { single } = router;
   if (single !== undefined) {
@@ -134,7 +141,7 @@ export async function* scanCluster(
   }
   for (;;) {
     const { topology } = router;
-    yield* scanOwners(router, withoutNeedlessWait(router, fetchPage), database);
+    yield* scanOwners(router, withoutNeedlessWait(router, fetchPage), deps);
     if (router.topology === topology) return;
   }
 }

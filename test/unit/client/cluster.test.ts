@@ -272,6 +272,15 @@ describe('a scan', () => {
     respondWithPage(nodes.socket(id), keys);
   }
 
+  test('of every copy lists a key that its first owner has evicted', async () => {
+    const { env, nodes, client } = await setUp();
+    const [key = ''] = nodes.keysOf('a', 1);
+    const listing = collect(client.scan({ everyCopy: true }));
+    await env.tick();
+    for (const id of ['a', 'b', 'c']) page(nodes, id, id === nodes.ownersOf(key)[1] ? [key] : []);
+    expect(await listing).toEqual([key]);
+  });
+
   test('takes each key from its first owner, or the next if that one fails', async () => {
     const { env, nodes, client } = await setUp();
     const keys = ['a', 'b', 'c'].flatMap((id) => nodes.keysOf(id, 4));
