@@ -34,12 +34,12 @@ export function relocate(task: RelocateTask): void {
   relocateValues(task, deps);
 }
 
-export function saveResidents(task: residents.SaveTask): void {
-  residents.saveResidents(task, deps);
+export function saveResidents(task: residents.SaveTask): number {
+  return residents.saveResidents(task, deps);
 }
 
-export function readResidents(folder: string): Residents | undefined {
-  return residents.readResidents(folder, device);
+export function readResidents({ folder, isWanted }: residents.ReadTask): Residents | undefined {
+  return residents.readResidents(folder, device, isWanted);
 }
 
 export function remove(paths: readonly string[]): void {

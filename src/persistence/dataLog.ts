@@ -144,8 +144,8 @@ export class DataLog {
     // The first attempt takes this store, and must be able to discard it.
     const unused = [makeStore()];
     const logBytes = this.#existingBytes;
-    const needsResidents = logBytes > 0 && isWorthRestoring(unused[0] as Store, logBytes);
-    const reading = needsResidents ? jobs.readResidents(folder) : undefined;
+    const isWanted = isWorthRestoring(unused[0] as Store, logBytes);
+    const reading = logBytes > 0 ? jobs.readResidents({ folder, isWanted }) : undefined;
     const residents = await reading?.catch((error): undefined => {
       logger.warn({ folder, reason: messageOf(error) }, 'ignored an unreadable resident set');
     });

@@ -3,11 +3,12 @@ import { bundleEntry } from '../base/packageRoot.js';
 import type { CompactionJobs } from './compaction/compactor.js';
 import type { DamageLocation } from './format/damage.js';
 import type { LoadTask } from './recovery/load.js';
+import type { ReadTask } from './recovery/residentFile.js';
 import type { Residents } from './recovery/residentSet.js';
 
 export interface Jobs extends CompactionJobs {
   load(task: LoadTask): Promise<DamageLocation | undefined>;
-  readResidents(folder: string): Promise<Residents | undefined>;
+  readResidents(task: ReadTask): Promise<Residents | undefined>;
   /** Terminates the threads. */
   close(): Promise<void>;
 }
@@ -44,7 +45,7 @@ export async function openJobs(threads: number, workerData: JobWorkerData): Prom
     compact: (task) => pool.run(task, { name: 'compact' }),
     relocate: (task) => pool.run(task, { name: 'relocate' }),
     saveResidents: (task) => pool.run(task, { name: 'saveResidents' }),
-    readResidents: (folder) => pool.run(folder, { name: 'readResidents' }),
+    readResidents: (task) => pool.run(task, { name: 'readResidents' }),
     remove: (paths) => pool.run(paths, { name: 'remove' }),
     close: () => pool.destroy(),
   };

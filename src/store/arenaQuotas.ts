@@ -150,6 +150,11 @@ export class ArenaQuotas {
     Atomics.or(this.#words, this.#indexOf('H_INCOMPLETE_DATABASES'), databases);
   }
 
+  /** The mask of the databases that are marked so, also by an eviction. */
+  get incomplete(): number {
+    return Atomics.load(this.#words, this.#indexOf('H_INCOMPLETE_DATABASES'));
+  }
+
   /** Usage is counted in any case. */
   enforce(on: boolean): void {
     this.#publish(this.all, on);

@@ -25,6 +25,7 @@ import type { Logger } from '../../base/logger.js';
 import type { Runtime } from '../../base/runtime.js';
 import type { Timer } from '../../base/timers.js';
 import { shutdownSaveMs } from '../../config/shutdownTimes.js';
+import type { ArenaStats } from '../../store/stats.js';
 import type { Store } from '../../store/store.js';
 import { closing, type Device, isResourceExhausted } from '../disk/device.js';
 import { logPath } from '../disk/fileNames.js';
@@ -37,7 +38,7 @@ import {
   type ManifestFile,
   readManifest,
 } from '../format/manifest.js';
-import { isWorthRestoring, type SaveTask } from '../recovery/residentFile.js';
+import { evictingOf, isWorthRestoring, type SaveTask } from '../recovery/residentFile.js';
 import { SLOT_BYTES } from '../recovery/residentSet.js';
 import { batchBytes, reserveBytes } from '../wal/diskReserve.js';
 import type { ManifestEdit, Rotation } from '../wal/manifestEdit.js';
@@ -79,12 +80,14 @@ const RECORD_OVERHEAD_BYTES = 14;
 const SAVE_PERIOD_MS = 300_000;
 /** It is saved sooner after writes of this share of memory, and of this many times its own size. */
 const SAVE_AFTER = { memoryShare: 0.25, sizes: 10 };
+/** After a scan, it is saved once this many times the duration of the last save has passed. */
+const SCAN_SAVE_FACTOR = 20;
 
 /** The part of the job pool that compaction uses. */
 export interface CompactionJobs {
   compact(task: CompactTask): Promise<CompactResult>;
   relocate(task: RelocateTask): Promise<void>;
-  saveResidents(task: SaveTask): Promise<void>;
+  saveResidents(task: SaveTask): Promise<number>;
   /** Removes files, ignoring those that do not exist. */
   remove(paths: readonly string[]): Promise<void>;
 }
@@ -121,6 +124,9 @@ interface Batch {
   readonly maxVersion: bigint;
 }
 
+const evictionsOf = ({ evicted, tier }: ArenaStats): number =>
+  evicted.policy + evicted.chain + evicted.forced + tier.dropped;
+
 export class Compactor {
   readonly #deps: CompactorDeps;
   readonly #stop = new Int32Array(new SharedArrayBuffer(4));
@@ -141,6 +147,8 @@ export class Compactor {
   #droppedVersion = 0n;
   /** The time, and the counts of logged bytes and of hits, when the resident set was last saved. */
   #saved: { readonly atMs: number; readonly bytes: number; readonly hits: number };
+  /** The counts of scans and of evictions that the saved set covers, and the next time to save. */
+  #scanned = { scans: 0, evictions: -1, dueMs: 0 };
 
   constructor(deps: CompactorDeps) {
     this.#deps = deps;
@@ -213,7 +221,9 @@ export class Compactor {
 
   #isSaveDue(): boolean {
     const { store, walState, clock } = this.#deps;
-    const { items, hits } = store.stats();
+    const stats = store.stats();
+    const { items, hits } = stats;
+    if (this.#hasScanMissedKeys(stats) && clock.monotonicMs() >= this.#scanned.dueMs) return true;
     const written = walState.counter('bytes') - this.#saved.bytes;
     const { memoryShare, sizes } = SAVE_AFTER;
     if (written > Math.max(memoryShare * store.storeBytes, sizes * items * SLOT_BYTES)) return true;
@@ -221,10 +231,17 @@ export class Compactor {
     return isOld && (written > 0 || hits > this.#saved.hits);
   }
 
+  /** Whether a scan may have passed over evicted keys that a start would load. */
+  #hasScanMissedKeys(stats: ArenaStats): boolean {
+    const { scans, evictions } = this.#scanned;
+    const hasBoth = stats.commands.scan.ok > scans && evictionsOf(stats) !== evictions;
+    return hasBoth && evictingOf(this.#deps.store) !== 0;
+  }
+
   /** Call it after `stop`. */
   async saveResidentsAtShutdown(): Promise<void> {
     const { store, walState } = this.#deps;
-    if (!isWorthRestoring(store, walState.counter('logBytes'))) return;
+    if (!isWorthRestoring(store, walState.counter('logBytes')) && evictingOf(store) === 0) return;
     const stop = new Int32Array(new SharedArrayBuffer(4));
     const timer = this.#deps.timers.after(shutdownSaveMs(store.storeBytes), () =>
       Atomics.store(stop, 0, 1),
@@ -236,16 +253,27 @@ export class Compactor {
   /** Leaves the disk reserve alone. A failure only leaves an older set in place. */
   async #saveResidents(stop: SharedArrayBuffer): Promise<void> {
     const { store, walState, clock, device, folder, fileBytes, lane, jobs, logger } = this.#deps;
-    const { items, hits } = store.stats();
-    this.#saved = { atMs: clock.monotonicMs(), bytes: walState.counter('bytes'), hits };
+    const stats = store.stats();
+    const { items, hits } = stats;
+    const atMs = clock.monotonicMs();
+    this.#saved = { atMs, bytes: walState.counter('bytes'), hits };
+    this.#scanned.dueMs = atMs + BACKOFF_MS;
     const neededBytes = reserveBytes(walState.counter('logBytes'), fileBytes) + items * SLOT_BYTES;
     if (device.freeBytes(folder) < neededBytes) return;
     const header = this.#header(0, new Uint8Array(NODE_ID_BYTES), 'resident');
-    await jobs.saveResidents({ folder, header, store: store.handle, lane, stop }).catch((error) => {
+    try {
+      const pages = await jobs.saveResidents({ folder, header, store: store.handle, lane, stop });
+      const dueMs = atMs + SCAN_SAVE_FACTOR * (clock.monotonicMs() - atMs);
+      this.#scanned = {
+        scans: stats.commands.scan.ok + pages,
+        evictions: evictionsOf(stats),
+        dueMs,
+      };
+    } catch (error) {
       // A shutdown cancels a periodic save, and then makes its own.
       if (stop === this.#stop.buffer && this.#stop[0]) return;
       logger.warn({ folder, reason: messageOf(error) }, 'failed to save the resident set');
-    });
+    }
   }
 
   #backOff(): void {

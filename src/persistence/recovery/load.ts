@@ -97,6 +97,8 @@ export interface LoadTask {
   readonly renewals?: SharedArrayBuffer | undefined;
   /** The resident set, which gives the loaded values their ranks. */
   readonly residents?: Residents | undefined;
+  /** A mask of databases in which the keys that it lacks are left out. */
+  readonly evicting?: number;
   /** Whether to load the keys that it has selected, regardless of age. */
   readonly byRank?: boolean;
   /** Other records are loaded if their version time is in [sinceMs, beforeMs), in Unix ms. */
@@ -334,9 +336,16 @@ class Loader {
     const { kind } = cursor;
     if (kind === 'clear' || kind === 'purge' || kind === 'renewal') return false;
     if (!this.#belongsToPass(scan.bytes, cursor)) return false;
+    if (kind !== 'remove' && this.#wasEvicted(scan.bytes, cursor)) return false;
     // Only the last part is a write of its key.
     if (kind === 'part') return this.#step === 'parts' || this.#task.mode === 'lost';
     return !this.#isPurged(scan, cursor);
+  }
+
+  #wasEvicted(bytes: Uint8Array, cursor: RecordCursor): boolean {
+    const { evicting = 0 } = this.#task;
+    if (!isInMask(evicting, databaseOf(bytes, cursor.keyAt, cursor.valueAt))) return false;
+    return this.#residents?.lacks(bytes, cursor) === true;
   }
 
   #isPurged(scan: FileScan, cursor: RecordCursor): boolean {

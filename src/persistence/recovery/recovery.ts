@@ -71,6 +71,7 @@ import { LoadProgress } from './loadProgress.js';
 import type { OpenedFile, OpenedLog } from './open.js';
 import { PurgeAndTieIndex } from './purgeAndTieIndex.js';
 import { RenewalIndex } from './renewalIndex.js';
+import { evictableOf } from './residentFile.js';
 import { ResidentSet, type Residents } from './residentSet.js';
 import { findCutoffMs, findRemovesCutoffMs, sumFooters, type Totals } from './totals.js';
 
@@ -261,6 +262,8 @@ class Attempt {
   /** Undefined if there is no need to choose among the keys. */
   readonly #residents: ResidentSet | undefined;
   readonly #wasEvicting: boolean;
+  /** The databases of which no key is loaded that the resident set lacks. */
+  readonly #evicting: number;
   readonly #valueMode: LoadMode;
   /** The databases that have been loaded completely. */
   #wholeDatabases = 0;
@@ -298,6 +301,9 @@ class Attempt {
     this.#residents = residents && !this.#fits ? new ResidentSet(residents) : undefined;
     this.#residents?.clearSelection();
     this.#wasEvicting = residents?.databases.some(({ evicted }) => evicted > 0) ?? false;
+    // The set lacks the keys that were in the disk tier.
+    const evicting = deps.tier ? 0 : (residents?.evicting ?? 0);
+    this.#evicting = evictableOf(this.store, evicting) & ~this.store.durableDatabases;
     for (const arena of residents ? this.store.arenas : [])
       arena.headerWord('H_RECENCY_QUANTUM')[0] = residents?.recencyQuantum ?? 0;
   }
@@ -525,10 +531,12 @@ class Attempt {
     const { floor, evicted = 0n } = this.#deps.opened.manifest;
     const maxVersion = this.#totals.maxVersion > floor ? this.#totals.maxVersion : floor;
     const unloaded = this.#knownMs > 0 ? firstVersionAt(this.#knownMs) - 1n : 0n;
-    const known = higherVersion(unloaded, evicted);
+    const leftOut = this.#evicting === 0 ? 0n : (this.#deps.residents?.highestVersion ?? 0n);
+    const known = [unloaded, evicted, leftOut].reduce(higherVersion);
     const watermark = known < maxVersion ? known : maxVersion;
+    const whole = this.#wholeDatabases & ~this.#evicting;
     const byDatabase = Array.from({ length: DATABASES }, (_, database) =>
-      (this.#wholeDatabases >> database) & 1 && floor < watermark ? floor : watermark,
+      (whole >> database) & 1 && floor < watermark ? floor : watermark,
     );
     this.store.restoreVersions(maxVersion, this.#totals.clearVersions, watermark, byDatabase);
   }
@@ -613,7 +621,7 @@ class Attempt {
     const edited = step && this.#editedKeys && { keys: this.#editedKeys.buffer, step };
     const { purgesAndTies, renewals } = this.#indexes;
     const indexes = { purgesAndTies: purgesAndTies?.buffer, renewals: renewals?.buffer };
-    const filter = { ...range, ...indexes, edited, keys: keys?.buffer };
+    const filter = { ...range, ...indexes, edited, keys: keys?.buffer, evicting: this.#evicting };
     try {
       const tasks = lanes.map((lane, thread) =>
         load({ ...shared, ...filter, scope: this.#scope, nowMs, lane, thread }),
@@ -634,7 +642,7 @@ class Attempt {
     const files = this.#deps.opened.files.length;
     const sinceMs = this.#sinceMs;
     const hasAll = sinceMs === 0 && this.#counts.rejected === 0;
-    const hasAllOf = hasAll ? ALL_DATABASES : this.#intactDatabases;
+    const hasAllOf = hasAll ? ALL_DATABASES & ~this.#evicting : this.#intactDatabases;
     return { store: this.store, files, ...this.#counts, sinceMs, hasAllOf };
   }
 }

@@ -3,6 +3,7 @@
  * same checksums and encryption. The first record describes the store, and the others hold entries.
  */
 import { join } from 'node:path';
+import { maskOfModes } from '../../base/databases.js';
 import { requestFrame } from '../../protocol/request.js';
 import { ResponseReader } from '../../protocol/responseReader.js';
 import * as wire from '../../protocol/wire.js';
@@ -43,6 +44,17 @@ export function isWorthRestoring(
   return logBytes < LARGE_LOG_BYTES || logBytes > storeBytes / 2 || quotas.length > 0;
 }
 
+/** The databases that may lose any of their keys to eviction. */
+export function evictableOf({ quotas }: Pick<Store, 'quotas'>, databases: number): number {
+  return databases & ~maskOfModes(quotas, 'noeviction', 'volatile');
+}
+
+/** The databases whose evicted keys a later start must leave out. */
+export function evictingOf(store: Store): number {
+  const incomplete = store.arenas.reduce((mask, { quotas }) => mask | quotas.incomplete, 0);
+  return evictableOf(store, incomplete);
+}
+
 /** A job that writes a file from the contents of the store. */
 export interface SaveTask {
   readonly folder: string;
@@ -59,8 +71,11 @@ export function isCancelled({ stop }: Pick<SaveTask, 'stop'>): boolean {
   return Atomics.load(new Int32Array(stop), 0) !== 0;
 }
 
-/** Replaces the file. Throws on an I/O error or if it is cancelled, and then keeps the old one. */
-export function saveResidents(task: SaveTask, { device, pause }: LoadDeps): void {
+/**
+ * Replaces the file, and returns the number of its scan requests. Throws on an I/O error or if it
+ * is cancelled, and then keeps the old one.
+ */
+export function saveResidents(task: SaveTask, { device, pause }: LoadDeps): number {
   const path = join(task.folder, RESIDENT_SET);
   const store = Store.attach(task.store);
   const sink = device.create(path + TEMP_SUFFIX);
@@ -69,9 +84,17 @@ export function saveResidents(task: SaveTask, { device, pause }: LoadDeps): void
     const word = (name: string): number | undefined => store.arenas[0]?.headerWord(name)[0];
     const policy = word('H_POLICY');
     const recencyQuantum = word('H_RECENCY_QUANTUM');
-    const state = JSON.stringify({ policy, recencyQuantum, databases: store.stats().databases });
+    const { databases } = store.stats();
+    const state = JSON.stringify({
+      policy,
+      recencyQuantum,
+      databases,
+      evicting: evictingOf(store),
+    });
+    let pages = 0;
     file.add(encodeRecord({ ...FIELDS, version: store.highestVersion, value: Buffer.from(state) }));
     for (const entries of listEntries(store, task, pause)) {
+      pages++;
       if (isCancelled(task)) throw new Error('no time is left');
       file.add(encodeRecord({ ...FIELDS, version: 0n, value: entries }));
       if (file.pendingBytes < SYNC_BYTES) continue;
@@ -80,6 +103,7 @@ export function saveResidents(task: SaveTask, { device, pause }: LoadDeps): void
     }
     file.finish();
     device.rename(path + TEMP_SUFFIX, path);
+    return pages;
   } finally {
     sink.close();
     removeFiles(device, [path + TEMP_SUFFIX]);
@@ -103,8 +127,18 @@ function* listEntries(store: Store, task: SaveTask, pause: LoadDeps['pause']) {
   }
 }
 
+export interface ReadTask {
+  readonly folder: string;
+  /** If not, the set is read only if it keeps evicted keys from being loaded. */
+  readonly isWanted: boolean;
+}
+
 /** Returns undefined if there is no file. Throws if it is damaged or its key is missing. */
-export function readResidents(folder: string, device: Device): Residents | undefined {
+export function readResidents(
+  folder: string,
+  device: Device,
+  isWanted = true,
+): Residents | undefined {
   if (!device.list(folder).includes(RESIDENT_SET)) return undefined;
   return closing(new FileScan(device, join(folder, RESIDENT_SET)), (scan) => {
     let residents: Residents | undefined;
@@ -113,6 +147,7 @@ export function readResidents(folder: string, device: Device): Residents | undef
     // The keys that found no slot would count as evicted.
     if (count > MAX_SLOTS) throw new Error('it has too many keys');
     const slots = new SharedArrayBuffer(count * SLOT_BYTES);
+    const isNeedless = (): boolean => !isWanted && residents !== undefined && !residents.evicting;
     scanBlocks(scan, (cursor) => {
       while (cursor.next()) {
         if (cursor.kind === 'footer') footerBytes = cursor.valueLength;
@@ -122,7 +157,9 @@ export function readResidents(folder: string, device: Device): Residents | undef
         const highestVersion = cursor.version();
         residents ??= { ...JSON.parse(Buffer.from(buffer).toString()), highestVersion, slots };
       }
+      if (isNeedless()) scan.abort('');
     });
+    if (isNeedless()) return undefined;
     if (scan.ended !== 'last') throw new Error(scan.problem || 'the footer is missing');
     if (residents?.policy === undefined) return residents;
     return { ...residents, policy: upgradePolicy(residents.policy, footerBytes) };

@@ -3,6 +3,9 @@
  * its rank in the eviction policy. It only chooses which keys are loaded. Their values and versions
  * come from the log alone, so a stale or wrong set cannot bring back an old value.
  *
+ * A key that was evicted before the set was saved stays absent, even if there is room for it. A
+ * client may have deleted all keys that a scan listed, and no scan lists an evicted key.
+ *
  * It is an open-addressing hash table of key hashes, which the loader threads share.
  *
  *   slot   0 key hash u32, 0 = empty | 4 bytes u32 | 8 rank u8, database u8, is selected u16
@@ -35,6 +38,8 @@ export interface Residents {
   readonly policy: number | undefined;
   readonly recencyQuantum: number;
   readonly databases: readonly DatabaseStats[];
+  /** The mask of the databases of which the log may have evicted keys. Earlier releases omit it. */
+  readonly evicting?: number;
 }
 
 /** Converts a page of a scan with ranks to entries of the file. */
@@ -124,6 +129,11 @@ export class ResidentSet {
     const slot = this.#find(bytes, cursor);
     if (slot >= 0) return (this.#words[slot + RANK] ?? 0) % RANKS;
     return this.#offsetOf(cursor) > 0 ? undefined : 0;
+  }
+
+  /** Whether a record is from before the set, and its key was not in memory then. */
+  lacks(bytes: Uint8Array, cursor: RecordCursor): boolean {
+    return this.#offsetOf(cursor) <= 0 && this.#find(bytes, cursor) < 0;
   }
 
   clearSelection(): void {

@@ -108,7 +108,7 @@ describe('with other settings', () => {
     expect(Math.max(...left), REPLAY).toBeLessThanOrEqual(loaded.sort((a, b) => a - b)[50] ?? 0);
     const larger = ranksOf((await node.restart({ memoryBytes: 6 * MIB })).rig);
     expect(keptShare(held, larger), REPLAY).toBe(1);
-    expect(larger.size, REPLAY).toBeGreaterThan(1.2 * held.size);
+    expect(larger.size, REPLAY).toBe(held.size);
     for (const other of [{ policy: 'tinylfu' }, { arenas: 2 }] as const) {
       const { rig } = await node.restart(other);
       expect(node.hitRatio() - node.hitRatio(rig), REPLAY).toBeLessThan(2);
@@ -216,6 +216,22 @@ test('a stale set brings back no old value, and keeps the newest writes', async 
   expect([stale, later.scan().length > 1000], REPLAY).toEqual([[], true]);
   rig.clear();
   expect((await node.restart()).rig.scan()).toEqual([]);
+});
+
+test('evicted keys stay absent after all that a scan has listed were deleted', async () => {
+  const node = new FullNode();
+  node.load(2);
+  await compactUntilIdle(node.log, node.compactor);
+  node.load(0.2);
+  const listed = node.rig.scan('key ', 10_000);
+  node.run(listed.length, (n) => ({ op: OP.DELETE, key: listed[n] ?? '' }));
+  node.compactor.maybeCompact();
+  await node.compactor.stop();
+  for (const memoryBytes of [4 * MIB, 32 * MIB]) {
+    const { rig } = await node.restart({ memoryBytes });
+    expect(rig.scan('key ', 10_000).length, REPLAY).toBe(0);
+    expect(watermarkOf(rig, 'key 1')).toBeGreaterThan(0n);
+  }
 });
 
 describe.each(QUOTA_MODES)('a database within its quota in the mode %s', (mode) => {
