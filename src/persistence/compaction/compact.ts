@@ -9,7 +9,8 @@
  * new active file, so dropping a record never uncovers an older version.
  *
  * A remove record is live only in a cluster, while the store keeps its tombstone: a replica that
- * was down may still have the key.
+ * was down may still have the key. For the same reason, the write that has let a key expire is
+ * replaced by a remove record.
  *
  * Edits are never copied. A put that only edits have followed is replaced by the key's current
  * value and version. A copy of the put would be placed after newer files, and so outlive their
@@ -24,7 +25,7 @@
 
 import { asBuffer } from '../../base/asBuffer.js';
 import type { Clock } from '../../base/clock.js';
-import type { ClearVersions } from '../../base/databases.js';
+import { type ClearVersions, databaseOf, isInMask } from '../../base/databases.js';
 import { ignore } from '../../base/ignore.js';
 import { interrupt, TaskInterrupted } from '../../base/task.js';
 import { TokenBucket } from '../../base/tokenBucket.js';
@@ -77,6 +78,7 @@ const LOOKUP_FLAGS = FLAG_PEEK | FLAG_NO_VALUE | FLAG_WITH_META;
  */
 const BASE_FLAGS = LOOKUP_FLAGS | FLAG_CURSOR | FLAG_WITH_EXPIRY;
 const EMPTY = new Uint8Array(0);
+const REMOVE = { kind: 'remove', encoding: 0, value: EMPTY } as const;
 /** How long to wait for a collection that is arriving in parts, or for a free snapshot. */
 const BUSY_WAIT_MS = 60_000;
 const BUSY_RETRY_MS = 100;
@@ -178,7 +180,9 @@ interface Candidate {
   readonly key: Uint8Array;
   readonly version: bigint;
   /** The response status that the store returns if the record is live. */
-  readonly status: number;
+  readonly status: number | undefined;
+  /** The record's expiry if that may leave a tombstone, and otherwise 0. */
+  readonly expiryMs: number;
 }
 
 /** Finds the live records of a block by looking up their keys in the store. */
@@ -186,6 +190,7 @@ class LivenessFilter {
   readonly #store: Store;
   readonly #lane: StoreLane;
   readonly #permissions: number;
+  readonly #graceMs: number;
   readonly #task: CompactTask;
   readonly #deps: CompactDeps;
   /** The keys whose parts have been replaced, by their bytes as Latin-1 strings. */
@@ -197,6 +202,7 @@ class LivenessFilter {
     this.#store = store;
     this.#lane = store.openLane(task.lane);
     this.#permissions = store.constant('PERMISSIONS_ALL');
+    this.#graceMs = store.constant('TOMBSTONE_GRACE_MS');
     this.#task = task;
     this.#deps = deps;
   }
@@ -206,21 +212,30 @@ class LivenessFilter {
     const candidates: Candidate[] = [];
     this.#frame.clear();
     const expiredMs = this.#store.removableUntilMs(this.#deps.clock.nowMs());
+    const { durableDatabases } = this.#store;
     while (cursor.next()) {
       const { kind, expiryMs, at, size, encoding } = cursor;
       const isTombstone = kind === 'remove' && expiryMs > expiredMs;
       if (kind === 'part' && u32At(cursor.value(), PART_START_AT) === 0)
         yield* this.#replaceParts(cursor.key());
-      if ((kind !== 'put' && !isTombstone) || isPart(encoding)) continue;
+      const isCopied = (kind === 'put' || isTombstone) && !isPart(encoding);
+      const mayExpire = expiryMs !== 0 && kind !== 'remove' && kind !== 'part';
+      if (!isCopied && !(mayExpire && expiryMs <= expiredMs)) continue;
       const id = candidates.length;
       const key = cursor.key();
       const version = cursor.version();
       const mayBeBase =
         cursor.valueLength >= RENEWAL_MIN_BYTES || collectionTypeOf(encoding) !== undefined;
-      const flags = mayBeBase ? BASE_FLAGS : LOOKUP_FLAGS;
+      const flags = isCopied && mayBeBase ? BASE_FLAGS : LOOKUP_FLAGS;
       encodeRequest(this.#frame, { id, opcode: OP_GET, flags, cursor: version, key });
       const status = isTombstone ? STATUS.NOT_FOUND : STATUS.OK;
-      candidates.push({ record: bytes.subarray(at, at + size), key, version, status });
+      candidates.push({
+        record: bytes.subarray(at, at + size),
+        key,
+        version,
+        status: isCopied ? status : undefined,
+        expiryMs: mayExpire && !isInMask(durableDatabases, databaseOf(key)) ? expiryMs : 0,
+      });
     }
     if (candidates.length > 0) yield* this.#lookUp(candidates);
   }
@@ -229,7 +244,13 @@ class LivenessFilter {
     const live: Uint8Array[] = [];
     const oversized: Uint8Array[] = [];
     this.#execute(this.#frame.frame(), (response) => {
-      const { key, status, version, record } = candidates[response.id] as Candidate;
+      const { key, status, version, record, expiryMs } = candidates[response.id] as Candidate;
+      // The tombstone of an expiry is one version below its write.
+      const tombstone = response.status === STATUS.NOT_FOUND ? response.version() : undefined;
+      if (expiryMs !== 0 && tombstone === version - 1n) {
+        const fields = { key, version: tombstone, expiryMs: expiryMs + this.#graceMs };
+        live.push(encodeRecord({ ...REMOVE, ...fields }));
+      }
       if (response.status === STATUS.TOO_LARGE) oversized.push(key);
       if (response.status !== status) return;
       if (response.hasValue) live.push(encodeRecord(recordOfResponse(key, response)));

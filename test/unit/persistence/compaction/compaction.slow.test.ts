@@ -182,16 +182,24 @@ function fill({ rig, writer }: LogRig): void {
   }
 }
 
-test('keeps replicated tombstones until their grace period ends', async () => {
+const ENDS: [string, (rig: Rig, key: string) => void][] = [
+  ['a delete', (rig, key) => void rig.delete(key)],
+  ['an expiry', (rig, key) => void rig.call({ op: OP.SET, key, value: 'v', ttlMs: 1 })],
+  ['a shorter TTL', (rig, key) => void rig.call({ op: OP.TOUCH, key, ttlMs: 1 })],
+];
+
+test.each(ENDS)('keeps the tombstone of %s until its grace period ends', async (_, end) => {
   const { log, compactor } = openCompacted();
   const { rig } = log;
   rig.arena.publish(true, 'peers');
   const tombstoneOf = (of: Rig): bigint | undefined =>
     of.call({ op: OP.GET, key: 'gone', flags: FLAG.PEEK | FLAG.WITH_META }).version;
   for (const key of ['gone', 'back']) {
-    rig.set(key, 'v');
-    rig.delete(key);
+    rig.set(key, 'v'.repeat(2000));
+    end(rig, key);
   }
+  rig.nowMs += 2000;
+  rig.lane.sweep(rig.nowMs, rig.lane.sweepLines());
   rig.set('back', 'again');
   const tombstone = tombstoneOf(rig);
   expect(tombstone).toBeGreaterThan(0n);
