@@ -81,6 +81,8 @@ export class Forgetting {
     this.#deps = deps;
     this.#startMs = Math.floor(clock.nowMs());
     this.#loggedGapMs = deps.lostWrites.notedMs(view.self);
+    // A master that was not demoted would otherwise serve those values before it has checked them.
+    if (this.#loggedGapMs > 0 && deps.earlierPeers.length > 0) progress.replicaState.markResuming();
     for (const id of deps.earlierPeers) unaskedMs.set(id, this.#startMs);
     let down = view.down;
     for (const id of down) unaskedMs.set(id, this.#startMs);

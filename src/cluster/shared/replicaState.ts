@@ -13,7 +13,7 @@
  *  128 UNCONFIRMED     may belong to another cluster than its own (`Controller`); not reported
  *  256 JOINING         must stay empty until another cluster admits it (`JoinCheck`); not reported
  *  512 MAY_REJOIN      is unconfirmed, and its keys may enter that other cluster; not reported
- * 1024 RESUMING        is catching up after a pause of its process; not reported
+ * 1024 RESUMING        must catch up before it takes a lease, as after a pause; not reported
  */
 
 const LOST_WRITES = 1;
