@@ -234,7 +234,7 @@ describe('in order', () => {
   it('sends no gossip for the requests of clients, however many there are', async () => {
     const count = 150;
     const countSent = () =>
-      fetchMetric(cluster.at(0), 'orlop_gossip_datagrams_total\\{direction="sent"\\}');
+      fetchMetric(cluster.at(0), 'orlop_gossip_datagrams_total{direction="sent"}');
     const repeat = <T>(make: (n: number) => T): T[] =>
       Array.from({ length: count }, (_, n) => make(n));
     const send = async (make: (n: number) => string[]): Promise<void> => {
