@@ -1,6 +1,7 @@
 /** No other owner serves in place of a master that only seems to be gone. */
 import { afterEach, expect, it } from 'vitest';
 import { seededRandom } from '../../src/base/random.js';
+import type { Flags } from '../../src/config/layers.js';
 import { requestFrame } from '../../src/protocol/request.js';
 import { STATUS } from '../../src/protocol/status.js';
 import {
@@ -25,11 +26,11 @@ const WATCH = requestFrame({ id: 0, opcode: OP_WATCH_TOPOLOGY, flags: FLAG_VERSI
 afterEach(freeWorlds);
 
 /** Three nodes that all have the value `old`, and links to each other. */
-async function start() {
+async function start(flags: Flags = {}) {
   const world = new World(1);
   const network = new TcpNetwork(world);
   const members = Array.from({ length: 3 }, () => world.addHost().id);
-  const cluster = new SimulatedQueueCluster(world, {}, 0, { network, members });
+  const cluster = new SimulatedQueueCluster(world, flags, 0, { network, members });
   const workload = new QueueWorkload(cluster, seededRandom(1), 'q');
   const settle = () => workload.waitWhile(() => cluster.findInstability());
   const resultOf = async <T>(begin: (done: (result: T) => void) => void): Promise<T> => {
@@ -135,4 +136,26 @@ it('a master that froze with a majority serves nothing that was replaced meanwhi
   }
   expect(replies).toContain('new');
   expect(replies).not.toContain('old');
+});
+
+it('under primary-replica, a node that returns from a crash serves no old copy', async () => {
+  const { world, cluster, call, master, third } = await start({ strategy: 'primary-replica' });
+  await cluster.stop(third, 'SIGKILL');
+  await cluster.sleep(8_000);
+  expect(await call(master, 'SET', KEY, 'new')).toBe('OK');
+  // It hears of the others only after a moment.
+  cluster.cutOff([third]);
+  await cluster.start(third);
+  const values: string[] = [];
+  const connection = cluster.node(third).connect((responses) => {
+    for (const { hasValue, body } of decodeResponses(responses))
+      if (hasValue) values.push(`${Buffer.from(body)}`);
+  }, true);
+  for (let id = 0; id < 100; id++) {
+    const read = requestFrame({ id, opcode: OP_GET, key: KEY });
+    world.host(third).timers.soon(() => connection.receive(read));
+    if (id === 30) cluster.heal();
+    await cluster.sleep(id);
+  }
+  expect([...new Set(values)]).toEqual(['new']);
 });

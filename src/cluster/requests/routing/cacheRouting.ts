@@ -221,7 +221,9 @@ export function routePrimary(
   const isChain = view.rules.reads === 'tail';
   const { token, unmet = [] } = session.tokenState ?? {};
   const mayReadAnyCopy = role === 'read' && !isChain && unmet.length === 0;
-  if (mayReadAnyCopy && !view.isDemoted && view.holds(key)) {
+  // A node that has just returned takes the master for down until it has heard of it.
+  const mayStandIn = !view.isDemoted && (!progress.replicaState.mayBeStale || isCutOff(view));
+  if (mayReadAnyCopy && mayStandIn && view.holds(key)) {
     if (view.hasLostMaster(key) || lacksMaster(view, progress, key)) return LOCAL_WITH_LEVEL;
   } else if (mayReadAnyCopy && token === undefined && view.hasLostMaster(key))
     return forwardTo(view, 'read', request);
