@@ -32,7 +32,10 @@ export class GrpcConnection extends Session implements CallOwner, ProtocolConnec
     this.host = host;
     this.#connection = connection;
     this.#http2 = http2;
-    this.#maxBytes = maxUnreadBytes(host.limits);
+    this.#maxBytes = maxUnreadBytes({
+      ...host.limits,
+      maxStoredFrameBytes: host.limits.maxFrameBytes,
+    });
     this.#openedMs = host.clock.monotonicMs();
     host.pipeline.open(this);
     connection.socket.once('close', () => host.pipeline.close(this));
@@ -58,7 +61,8 @@ export class GrpcConnection extends Session implements CallOwner, ProtocolConnec
   }
 
   hasRoomFor(bytes: number): boolean {
-    return this.#bytes + bytes <= this.#maxBytes;
+    // A stored value may be larger than any that a client can send, and must still be readable.
+    return this.#bytes + Math.min(bytes, this.host.limits.maxFrameBytes) <= this.#maxBytes;
   }
 
   charge(bytes: number): void {
@@ -66,7 +70,7 @@ export class GrpcConnection extends Session implements CallOwner, ProtocolConnec
     if (bytes <= 0) return;
     this.memory?.onBuffered(bytes);
     // The response to a transaction or a scan cannot be refused in advance.
-    if (this.#bytes > 2 * this.#maxBytes) this.overflow();
+    if (this.#bytes > this.#maxBytes + maxUnreadBytes(this.host.limits)) this.overflow();
   }
 
   /**
