@@ -13,6 +13,7 @@ import type { FeedReader } from '../../store/feedReader.js';
 import type { Store } from '../../store/store.js';
 import type { FileSink } from '../disk/device.js';
 import type { DataKeys } from '../disk/encryption.js';
+import { loadChecksum } from '../format/checksum.js';
 import { LogFile } from '../format/logFile.js';
 import { BUFFER_BYTES } from '../format/sharedLogFile.js';
 import { copySpan, FeedCommit } from './feedCommit.js';
@@ -49,6 +50,7 @@ export class Appender {
     this.#deps = deps;
     this.#feeds = deps.store.openAllFeeds();
     this.#commit = new FeedCommit(this.#feeds, deps.walState.activeFile, deps.positions);
+    loadChecksum();
   }
 
   /** Writes the published records of all threads, if it can do so without waiting. */
