@@ -192,13 +192,14 @@ function routeToMaster({ view, progress }: MultiMasterDeps, request: RoutedReque
 export function routeAroundDisk(
   view: ClusterView,
   progress: ReplicationProgress,
-  { session, key }: RoutedRequest,
+  { session, opcode, key }: RoutedRequest,
 ): Route | undefined {
   if (view.masterState.isStalled && progress.replicaState.isLeaseValid) return undefined;
   const targets = view
     .chainOf(key)
     .filter(({ id }) => view.isAlive(id) && !progress.isReadOnly(id, view.self));
   if (targets.length === 0) return undefined;
+  if (isRead(opcode) && view.rules.reads === 'tail') targets.reverse();
   return session.isPeer ? HANDOVER : { kind: 'forward', targets };
 }
 
