@@ -280,7 +280,8 @@ describe.each([
       ...(partitioner === 'hash' && { directAccess: directCommands(generated) }),
     };
     const unused = new Set(Object.keys(shortcuts));
-    for (let state = 0; state < STATES; state++) {
+    // The node can stay demoted for long, so the run goes on until each shortcut was taken.
+    for (let state = 0; state < (unused.size > 0 ? 20 * STATES : STATES); state++) {
       generated.advance();
       for (const [name, shortcut] of Object.entries(shortcuts)) {
         for (let count = 0; count < REQUESTS_PER_STATE; count++) {
