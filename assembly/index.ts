@@ -29,7 +29,7 @@ export {
   KEY_LOCKS_AT, L_WRITING, L_COMMIT, H_DUE_FIELDS_AT, H_ALWAYS_DURABLE, feedRing as feedAt,
   H_EXPIRY_HORIZON, H_INCOMPLETE_DATABASES, H_WITHHELD_END, H_HAS_REMOTES, H_COUNTS_TOUCHES,
   L_COMMIT_WORD,
-  H_UNDELIVERED_UNTIL,
+  H_UNDELIVERED_UNTIL, H_CLIENT_SCANS,
 } from "./base/layout";
 export { copyVectors } from "./base/bytes";
 export * from "./base/permissions";

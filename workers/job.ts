@@ -34,8 +34,8 @@ export function relocate(task: RelocateTask): void {
   relocateValues(task, deps);
 }
 
-export function saveResidents(task: residents.SaveTask): number {
-  return residents.saveResidents(task, deps);
+export function saveResidents(task: residents.SaveTask): void {
+  residents.saveResidents(task, deps);
 }
 
 export function readResidents({ folder, isWanted }: residents.ReadTask): Residents | undefined {

@@ -158,6 +158,8 @@ export const H_MOVING: u32 = 400;
 export const H_SHRINK_CHAINS: u32 = 408;
 /** A futex that counts clears, on which the host's sweeper waits. */
 export const H_CLEAR_COUNT: u32 = 412;
+/** Counts the pages that list one database, as those of clients do, by an atomic add. */
+export const H_CLIENT_SCANS: u32 = 416;
 /** Each value is handed out once, by an atomic add. */
 export const H_SEGMENT_SEQUENCE: u32 = 448;
 /**

@@ -14,8 +14,8 @@
  *
  *   0 expiry u64 | 8 length of the value u32 | 12 bytes in memory u32 | 16 kind u8 | 17 is stub u8
  *
- * With WITH_RANK instead, it omits stubs, and has the item's rank (`usage.ts`) in place of the
- * version, and the memory that loading it takes in place of the length.
+ * With WITH_RANK instead, it has the item's rank (`usage.ts`) in place of the version, and the
+ * memory that loading it takes in place of the length. Both are 0 for a stub.
  *
  * With WITH_LEASES, it also lists the keys that have a lease, so that a client can void them.
  *
@@ -24,7 +24,9 @@
 import { copyVectors, sameBytes } from "../base/bytes";
 import { COUNTER_SCAN_ERROR, COUNTER_SCAN_OK, count } from "../base/counters";
 import { databaseOf } from "../base/database";
-import { BUCKET_BYTES, LINE_BYTES, segmentBytes, tableAt, tableBuckets } from "../base/layout";
+import {
+  BUCKET_BYTES, H_CLIENT_SCANS, LINE_BYTES, segmentBytes, tableAt, tableBuckets,
+} from "../base/layout";
 import {
   FIELD_BYTES, FLAG_CURSOR, FLAG_LIMIT, FLAG_PEEK, FLAG_WITH_EXPIRY, FLAG_WITH_LEASES,
   FLAG_WITH_META, FLAG_WITH_RANK, RESPONSE_CURSOR, SCAN_LIMIT_DEFAULT, SCAN_LIMIT_MAX,
@@ -147,8 +149,14 @@ export function scan(): u32 {
   assert(fieldsAt + FIELD_BYTES <= bodyAt);
   store<u64>(fieldsAt, position % POSITIONS);
   memory.copy(fieldsAt + FIELD_BYTES, bodyAt, bodyBytes);
-  count(COUNTER_SCAN_OK);
+  countPage();
   return DONE;
+}
+
+/** The host must keep the evicted keys that a client's page has passed over from coming back. */
+function countPage(): void {
+  count(COUNTER_SCAN_OK);
+  if (isOneDatabase) atomic.add<u32>(H_CLIENT_SCANS, 1);
 }
 
 /** How full a walk's page is: its largest share of any limit. */
@@ -182,10 +190,10 @@ export function listKeys(
 /** Returns the work, counted in chains. */
 function listChains(wanted: u32): u32 {
   readClearVersion();
-  count(COUNTER_SCAN_OK);
   while (seekChain() && listedKeys < wanted && chains < LIST_CHAINS_MAX) {
     if (!visitChain()) break;
   }
+  countPage();
   return workDone();
 }
 
@@ -341,7 +349,7 @@ function isListed(entry: u64): bool {
   if (isTentative(entry) && itemState(item) != STATE_LIVE) return false;
   if (isDraft(item)) return false;
   if (isWalk) return isWalked(item);
-  if (itemKeyLength(item) < prefixBytes || (lists(FLAG_WITH_RANK) && isStub(item))) return false;
+  if (itemKeyLength(item) < prefixBytes) return false;
   if (!sameBytes(itemKeyAt(item), prefixAt, prefixBytes)) return false;
   if (((types >> ((itemKind(item) & TYPE_MASK) >> 4)) & 1) == 0) return false;
   if (isOneDatabase && itemDatabase(item) != database) return false;
@@ -372,6 +380,7 @@ function append(item: u32): void {
 
 /** The memory includes an entry, the slack of a segment, and the dead space between nodes. */
 function describeRank(at: u32, item: u32): void {
+  if (isStub(item)) return memory.fill(at, 0, FIELD_BYTES + FINGERPRINT_BYTES);
   const others = (itemFootprint(item) - itemBytes(item)) * (isTree(item) ? NODE_CHARGE_FACTOR : 1);
   store<u64>(at, rankOf(item));
   store<u32>(at, ENTRY_BYTES + segmentBytes / (segmentBytes / itemBytes(item)) + others, 8);

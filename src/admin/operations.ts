@@ -97,6 +97,8 @@ interface AdminOperations extends ClusterChanges {
   peerCall: { args: Uint8Array; result: Uint8Array };
   /** Gossip that has arrived over a peer link. */
   gossip: { args: LinkDatagram; result: null };
+  /** Ends once no start would load a key that the scans so far have passed over. */
+  syncEvictions: { args: null; result: null };
   respScanPlan: { args: null; result: ScanPlan };
   respKeyPage: { args: UserPageRequest; result: NodePage | undefined };
   /** The result is the number of connections that were closed or unblocked. */

@@ -1,11 +1,12 @@
 /** Lists the keys of a view. */
 import type { Key, MatchOptions, ScanOptions } from '../protocol/apiTypes.js';
 import { checkOptions, optionNames } from '../protocol/arguments.js';
-import { InvalidArgumentError } from '../protocol/errors.js';
+import { InvalidArgumentError, UnsupportedError } from '../protocol/errors.js';
 import { CALL_OPTIONS, pingRequest, scanRequest } from '../protocol/requestBuilders.js';
 import { literalPrefixOf, MAX_PATTERN_BYTES, matchesGlob } from '../protocol/resp/glob.js';
 import { readOk, readScanPageViews } from '../protocol/results.js';
 import { textBytes } from '../protocol/text.js';
+import { OP_SYNC_EVICTIONS } from '../protocol/wire.js';
 import { changePolicy } from './calls/call.js';
 import type { CallOptions } from './options.js';
 import type { Peer } from './routing/peer.js';
@@ -19,10 +20,25 @@ const OPTIONS = optionNames<ScanOptions & MatchOptions>(
   CALL_OPTIONS,
 );
 
+/** A node may have to list all of its keys in a file before it responds. */
+const SYNC_TIMEOUT_MS = 60_000;
+
 function patternOf(match: string): Uint8Array {
   const pattern = typeof match === 'string' ? textBytes(match) : undefined;
   if (pattern !== undefined && pattern.length <= MAX_PATTERN_BYTES) return pattern;
   throw new InvalidArgumentError(`match must be a string of at most ${MAX_PATTERN_BYTES} bytes`);
+}
+
+/** A scan cannot list the keys that a node has evicted, so they must not return from its log. */
+async function syncEvictions({ submitter }: View, peer: Peer, call: CallOptions): Promise<void> {
+  const options = { ...call, timeoutMs: Math.max(call.timeoutMs ?? 0, SYNC_TIMEOUT_MS) };
+  const policy = changePolicy(submitter.policy(call, true), { failFast: true });
+  try {
+    await submitter.submit({ id: 0, opcode: OP_SYNC_EVICTIONS }, readOk, options, policy, peer);
+  } catch (error) {
+    // A node of an earlier release does not know the request.
+    if (!(error instanceof UnsupportedError)) throw error;
+  }
 }
 
 /** Yields pages of keys without the view's prefix. `flags` are added to each request. */
@@ -43,7 +59,9 @@ export async function* scanPages<K>(
     const request = scanRequest(options, cursor);
     request.flags = (request.flags ?? 0) | flags;
     const policy = changePolicy(submitter.policy(call, true), { failFast });
-    return submitter.submit(request, readScanPageViews, call, policy, peer);
+    const page = submitter.submit(request, readScanPageViews, call, policy, peer);
+    if (everyCopy && (await page).cursor === 0n) await syncEvictions(view, peer, call);
+    return page;
   };
   const discover = (): Promise<void> => submitter.call(pingRequest, readOk, call, true);
   const nameAt = textBytes(view.prefix).length;

@@ -29,6 +29,7 @@ import type { ClusterClear, ClusterClearDeps } from './repair/clusterClear.js';
 import { ReadNotifier } from './repair/readNotifier.js';
 import { lastContactFile } from './repair/rejoin/lastContactFile.js';
 import { shutdownMarkerFile } from './repair/rejoin/shutdownMarker.js';
+import { UnlistedCopies } from './repair/unlistedCopies.js';
 import { ClockMonitor } from './replication/clockMonitor.js';
 import { ClusterClock } from './replication/clusterClock.js';
 import type { HintBuffer } from './replication/hints/hintBuffer.js';
@@ -102,6 +103,7 @@ export class DataPlane {
   durable: DurableReplication | undefined;
   readonly #deps: DataPlaneDeps & { readonly sendLocalBatch: SendBatch };
   readonly #clusterClock: ClusterClock;
+  readonly #unlistedCopies: UnlistedCopies;
   readonly #unsubscribe: () => void;
   #topologyWithoutDurable: Topology | undefined;
 
@@ -128,6 +130,7 @@ export class DataPlane {
     const lostWrites = new LostWrites(deps);
     this.repairs = this.#createRepairs(hintStore.hints, lostWrites);
     const { client } = this.repairs;
+    this.#unlistedCopies = new UnlistedCopies({ ...deps, client, lostWrites });
     this.cleanup = new Cleanup({
       ...deps,
       client,
@@ -189,6 +192,7 @@ export class DataPlane {
     this.repairs.tick(nowMs);
     this.#deps.onHousekeeping();
     this.cleanup.tick(nowMs);
+    this.#unlistedCopies.tick(nowMs);
     this.remotes?.tick(nowMs);
   }
 
@@ -233,6 +237,7 @@ export class DataPlane {
     this.durable?.stop();
     this.repairs.stop();
     this.cleanup.stop();
+    this.#unlistedCopies.stop();
     this.clusterClear.stop();
     this.remotes?.stop();
     this.replicator.stop();

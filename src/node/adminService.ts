@@ -47,6 +47,7 @@ import {
   takeSnapshot,
 } from '../metrics/snapshot.js';
 import { recentSection, type StatsDocument, statsDocument } from '../metrics/stats.js';
+import type { DataLog } from '../persistence/dataLog.js';
 import { StatusError } from '../protocol/errors.js';
 import { STATUS } from '../protocol/status.js';
 import { coversHost } from '../security/tlsFiles.js';
@@ -73,6 +74,7 @@ export interface AdminServiceDeps extends Pick<DiagnosticsDeps, 'logLines'> {
   readonly askThreads: Supervisor['askAll'];
   readonly askEveryThread: Supervisor['askEvery'];
   readonly recorder: PointInTimeSourceDeps['recorder'];
+  readonly dataLog: Pick<DataLog, 'syncEvictions'> | undefined;
 }
 type Operations = {
   readonly [Name in AdminOperation]: (
@@ -222,6 +224,10 @@ export class AdminService {
     gossip: (datagram) => {
       this.#sources.cluster?.links.receive(datagram);
       return null;
+    },
+    syncEvictions: async () => {
+      if ((await this.#deps.dataLog?.syncEvictions()) !== false) return null;
+      throw new StatusError(STATUS.UNAVAILABLE, 'the resident set could not be saved');
     },
     respScanPlan: async () => (await this.#load()).redis.scanPlan(),
     respKeyPage: async (request) => (await this.#keyList()).fetch(request),

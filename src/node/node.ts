@@ -395,6 +395,7 @@ class RunningNode implements Node {
       settings: this.#settings,
       thread: this.#thread,
       recorder: this.#changeRecorder,
+      dataLog: this.#parts.dataLog,
       askThreads: async (name, arg) => this.#supervisor?.askAll(name, arg) ?? [],
       askEveryThread: async (name, arg) => this.#supervisor?.askEvery(name, arg) ?? [],
       logLines: () => this.#parts.logging.recent.lines(),

@@ -269,6 +269,11 @@ export class DataLog {
     );
   }
 
+  /** See `Compactor.syncEvictions`. */
+  async syncEvictions(): Promise<boolean> {
+    return this.walState.status === ABANDONED || (await this.#compactor?.syncEvictions()) === true;
+  }
+
   /** Sends a command to the log thread. Resolves to undefined if the thread exits first. */
   #request<T>(command: WalThreadCommand): Promise<T> {
     if (this.#commands === undefined) return Promise.resolve(undefined as T);

@@ -56,6 +56,7 @@ import {
   OP_SLOT_TABLE,
   OP_SUBSCRIBE,
   OP_SYNC_CHANGES,
+  OP_SYNC_EVICTIONS,
   OP_TOPOLOGY,
   OP_TOUCH,
   OP_TXN,
@@ -285,6 +286,7 @@ export const COMMANDS: readonly Command[] = [
     flags: FLAG_VERSION | FLAG_CURSOR,
   }),
   command(OP_SYNC_CHANGES, 'sync_changes', { handler: 'service' }),
+  command(OP_SYNC_EVICTIONS, 'sync_evictions', { handler: 'service', category: 'read' }),
   command(OP_TXN, 'txn', STRONG_UPDATE),
   command(OP_LOCK, 'lock', {
     ...STRONG_UPDATE,

@@ -76,6 +76,8 @@ export const OP_PING = 0x02;
 export const OP_IDENTIFY = 0x03;
 /** Returns the owners of all slots, for clients that do not compute them from the topology. */
 export const OP_SLOT_TABLE = 0x04;
+/** Responds once the keys that the node's scans have passed over as evicted cannot return. */
+export const OP_SYNC_EVICTIONS = 0x05;
 /** Reads a value. */
 export const OP_GET = 0x10;
 /** Stores a value. */

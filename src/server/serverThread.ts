@@ -68,6 +68,7 @@ import { BAD_ORIGIN, isLocalOrigin } from './http/origin.js';
 import { NO_IO_THREAD, TOO_MANY_CONNECTIONS } from './http/replies.js';
 import { HttpRouter } from './http/router.js';
 import { buildPipeline, type StagesDeps } from './stages.js';
+import { syncEvictionsService } from './syncEvictions.js';
 import { listClients } from './websocket/clientList.js';
 import { CLOSE_OUTCOME_UNKNOWN, closeReason } from './websocket/closeCodes.js';
 import { Connection, type ConnectionDeps } from './websocket/connection.js';
@@ -378,6 +379,7 @@ export class ServerThread implements ExchangeHost {
       defaultLevel: () => limits.consistency ?? 'one',
       isDraining: () => this.#deps.sharedState.state === DRAINING,
       pubSub: new PubSubService(this.pubSub, limits, timers),
+      syncEvictions: syncEvictionsService(this.handleAdmin),
       peerServices: cluster && [
         backupPageService(this.handleAdmin),
         peerCallService(this.handleAdmin),

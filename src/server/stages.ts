@@ -44,6 +44,8 @@ export interface StagesDeps extends PipelineDeps {
   readonly isDraining?: (() => boolean) | undefined;
   /** Without it, pub/sub requests get UNSUPPORTED. */
   readonly pubSub?: Service | undefined;
+  /** Without it, SYNC_EVICTIONS gets UNSUPPORTED. */
+  readonly syncEvictions?: Service | undefined;
   /** Further services for peers, whose requests otherwise get UNSUPPORTED. */
   readonly peerServices?: readonly Service[] | undefined;
   /** Without them, the waiters of peers get UNSUPPORTED. */
@@ -93,6 +95,7 @@ function addServices(pipeline: Pipeline, deps: StagesDeps): void {
     cluster && new ReplicaService({ ...deps, ...cluster, pipeline }),
     ...((cluster && deps.peerServices) ?? []),
     deps.pubSub,
+    deps.syncEvictions,
     waitQueues && new PeerWaiters(waitQueues),
     addWatching(pipeline, deps),
   ];

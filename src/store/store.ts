@@ -17,6 +17,7 @@ import { InputError, messageOf } from '../base/errors.js';
 import { systemRandom } from '../base/random.js';
 import { formatSize } from '../base/sizes.js';
 import { SLOTS, slotOf } from '../base/slot.js';
+import { sumOf } from '../base/sum.js';
 import { versionTimeMs } from '../base/versionTime.js';
 import {
   Arena,
@@ -284,6 +285,11 @@ export class Store {
   /** Raises the eviction watermark of a key, as if that version had been evicted. */
   markEvicted(key: Uint8Array, version: bigint): void {
     for (const arena of this.arenas) arena.markEvicted(slotOf(key), databaseOf(key), version);
+  }
+
+  /** Changes with each page of a client's scan. */
+  get clientScans(): number {
+    return sumOf(this.arenas, (arena) => Atomics.load(arena.headerWord('H_CLIENT_SCANS'), 0));
   }
 
   /** Whether any slot has an eviction watermark. */

@@ -1,8 +1,11 @@
 /** Forgetting is rare: a node drops keys only if hints were lost, and the others have evicted. */
 import { expect, it } from 'vitest';
+import { ignore } from '../../src/base/ignore.js';
 import { seededRandom } from '../../src/base/random.js';
 import { KIB, MIB } from '../../src/base/sizes.js';
+import { requestFrame } from '../../src/protocol/request.js';
 import { STATUS } from '../../src/protocol/status.js';
+import { OP_SCAN } from '../../src/protocol/wire.js';
 import { QueueWorkload } from '../support/queue/queueWorkload.js';
 import type { Command } from '../support/queue/transactions.js';
 import { VARIANT } from '../support/tier.js';
@@ -15,13 +18,14 @@ const namesOf = (kind: string, length: number): string[] =>
 const KEYS = namesOf('key', 60);
 const PAGES = namesOf('page', 120);
 const PAGE = 'p'.repeat(15_000);
+const SCAN = requestFrame({ id: 1, opcode: OP_SCAN });
 
 /** n1 is stopped while pages evict the keys from the others. It has room for all of them. */
 async function countKeptKeys(
   hintBytes: number,
   restarted: readonly string[],
   missed: readonly Command[] = PAGES.map((key) => ['SET', key, PAGE]),
-  { returnsSmaller = false } = {},
+  { returnsSmaller = false, isScanned = false, staysUp = false } = {},
 ): Promise<number> {
   const world = new World(1);
   for (let n = 0; n < 3; n++) world.addHost();
@@ -49,27 +53,31 @@ async function countKeptKeys(
     await workload.waitWhile(() => cluster.findInstability());
     await cluster.sleep(5_000);
   };
-  const countOn = (id: string): number =>
-    KEYS.filter((key) => cluster.node(id).peek(key).status === STATUS.OK).length;
+  const countOn = (id: string, keys = KEYS): number =>
+    keys.filter((key) => cluster.node(id).peek(key).status === STATUS.OK).length;
 
   for (const id of cluster.members) await start(id);
   await settle();
   for (const key of KEYS) await send(['SET', key, 'value']);
   for (const key of returnsSmaller ? PAGES : []) await send(['SET', key, PAGE]);
   await settle();
-  await stop('n1');
+  if (!staysUp) await stop('n1');
   for (const command of missed) await send(command);
   await cluster.sleep(cluster.lagMs);
   expect([countOn('n2'), countOn('n3')]).toEqual([0, 0]);
+  for (const id of isScanned ? ['n2', 'n3'] : []) cluster.node(id).connect(ignore).receive(SCAN);
+  await cluster.sleep(10);
   if (returnsSmaller) {
     await start('n1', 1.5);
     await settle();
     await stop('n1');
   }
   for (const id of restarted) await stop(id);
-  for (const id of [...restarted, 'n1']) await start(id);
+  for (const id of staysUp ? [] : [...restarted, 'n1']) await start(id);
   await settle();
-  const kept = countOn('n1');
+  const isReplica = (key: string): boolean =>
+    cluster.node('n1').view.route(Buffer.from(key))[0]?.id !== 'n1';
+  const kept = countOn('n1', staysUp ? KEYS.filter(isReplica) : KEYS);
   for (const host of world.hosts.values()) host.crash(false);
   return kept;
 }
@@ -95,4 +103,18 @@ it('drops them also after a missed touch, whose version is as old as its value',
   // These are in another slot, and so do not raise the eviction watermarks of the keys.
   const pages = PAGES.map((key): Command => ['SET', `{other}${key}`, PAGE]);
   expect(await countKeptKeys(100 * KIB, [], [...pages.slice(0, 20), ...touches, ...pages])).toBe(0);
+});
+
+it.each([[[]], [['n2', 'n3']]])(
+  'drops them also if a scan could not list them, with restarts of %j',
+  async (restarted) => {
+    expect(await countKeptKeys(16 * MIB, restarted, undefined, { isScanned: true })).toBe(0);
+  },
+);
+
+it('a replica keeps the keys that their master has evicted only until a scan', async () => {
+  const count = (isScanned: boolean): Promise<number> =>
+    countKeptKeys(16 * MIB, [], undefined, { isScanned, staysUp: true });
+  expect(await count(false)).toBeGreaterThan(0);
+  expect(await count(true)).toBe(0);
 });

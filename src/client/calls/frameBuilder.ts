@@ -15,6 +15,7 @@ import { STATUS } from '../../protocol/status.js';
 import {
   FIELD_BYTES,
   fieldsIn,
+  OP_SYNC_EVICTIONS,
   REQUEST_HEADER_BYTES,
   REQUEST_KEY_LENGTH_AT,
 } from '../../protocol/wire.js';
@@ -77,6 +78,7 @@ export class FrameBuilder {
     const { opcode } = request;
     if (isPubSub(opcode) && !isPubSub(this.#lastOpcode)) this.flush();
     if (isWatch(opcode) && !isWatch(this.#lastOpcode)) this.flush();
+    if (opcode === OP_SYNC_EVICTIONS) this.flush();
     this.#lastOpcode = opcode;
     const start = this.#writer.at;
     const size = encodeRequest(this.#writer, request, this.#database);

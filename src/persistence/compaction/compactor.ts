@@ -87,7 +87,7 @@ const SCAN_SAVE_FACTOR = 20;
 export interface CompactionJobs {
   compact(task: CompactTask): Promise<CompactResult>;
   relocate(task: RelocateTask): Promise<void>;
-  saveResidents(task: SaveTask): Promise<number>;
+  saveResidents(task: SaveTask): Promise<void>;
   /** Removes files, ignoring those that do not exist. */
   remove(paths: readonly string[]): Promise<void>;
 }
@@ -147,8 +147,11 @@ export class Compactor {
   #droppedVersion = 0n;
   /** The time, and the counts of logged bytes and of hits, when the resident set was last saved. */
   #saved: { readonly atMs: number; readonly bytes: number; readonly hits: number };
-  /** The counts of scans and of evictions that the saved set covers, and the next time to save. */
-  #scanned = { scans: 0, evictions: -1, dueMs: 0 };
+  /** The time and the counts of scans and of evictions at the start of the last complete save. */
+  #covered = { atMs: Number.NEGATIVE_INFINITY, scans: 0, evictions: -1 };
+  /** From this time on, a scan makes the node save the set. */
+  #scanDueMs = 0;
+  #isSaveAwaited = false;
 
   constructor(deps: CompactorDeps) {
     this.#deps = deps;
@@ -223,7 +226,8 @@ export class Compactor {
     const { store, walState, clock } = this.#deps;
     const stats = store.stats();
     const { items, hits } = stats;
-    if (this.#hasScanMissedKeys(stats) && clock.monotonicMs() >= this.#scanned.dueMs) return true;
+    if (this.#isSaveAwaited) return true;
+    if (this.#hasScanMissedKeys(stats) && clock.monotonicMs() >= this.#scanDueMs) return true;
     const written = walState.counter('bytes') - this.#saved.bytes;
     const { memoryShare, sizes } = SAVE_AFTER;
     if (written > Math.max(memoryShare * store.storeBytes, sizes * items * SLOT_BYTES)) return true;
@@ -233,9 +237,23 @@ export class Compactor {
 
   /** Whether a scan may have passed over evicted keys that a start would load. */
   #hasScanMissedKeys(stats: ArenaStats): boolean {
-    const { scans, evictions } = this.#scanned;
-    const hasBoth = stats.commands.scan.ok > scans && evictionsOf(stats) !== evictions;
-    return hasBoth && evictingOf(this.#deps.store) !== 0;
+    const { store } = this.#deps;
+    const { scans, evictions } = this.#covered;
+    const hasBoth = store.clientScans !== scans && evictionsOf(stats) !== evictions;
+    return hasBoth && evictingOf(store) !== 0;
+  }
+
+  /** Resolves to true once no start would load a key that the scans so far have passed over. */
+  async syncEvictions(): Promise<boolean> {
+    const { store, clock } = this.#deps;
+    if (!this.#hasScanMissedKeys(store.stats())) return true;
+    const askedMs = clock.monotonicMs();
+    this.#isSaveAwaited = true;
+    // The running job may have begun before the last scan.
+    await this.#work;
+    this.maybeCompact();
+    await this.#work;
+    return this.#covered.atMs >= askedMs;
   }
 
   /** Call it after `stop`. */
@@ -257,18 +275,16 @@ export class Compactor {
     const { items, hits } = stats;
     const atMs = clock.monotonicMs();
     this.#saved = { atMs, bytes: walState.counter('bytes'), hits };
-    this.#scanned.dueMs = atMs + BACKOFF_MS;
+    const covered = { atMs, scans: store.clientScans, evictions: evictionsOf(stats) };
+    this.#isSaveAwaited = false;
+    this.#scanDueMs = atMs + BACKOFF_MS;
     const neededBytes = reserveBytes(walState.counter('logBytes'), fileBytes) + items * SLOT_BYTES;
     if (device.freeBytes(folder) < neededBytes) return;
     const header = this.#header(0, new Uint8Array(NODE_ID_BYTES), 'resident');
     try {
-      const pages = await jobs.saveResidents({ folder, header, store: store.handle, lane, stop });
-      const dueMs = atMs + SCAN_SAVE_FACTOR * (clock.monotonicMs() - atMs);
-      this.#scanned = {
-        scans: stats.commands.scan.ok + pages,
-        evictions: evictionsOf(stats),
-        dueMs,
-      };
+      await jobs.saveResidents({ folder, header, store: store.handle, lane, stop });
+      this.#covered = covered;
+      this.#scanDueMs = atMs + SCAN_SAVE_FACTOR * (clock.monotonicMs() - atMs);
     } catch (error) {
       // A shutdown cancels a periodic save, and then makes its own.
       if (stop === this.#stop.buffer && this.#stop[0]) return;

@@ -301,8 +301,7 @@ class Attempt {
     this.#residents = residents && !this.#fits ? new ResidentSet(residents) : undefined;
     this.#residents?.clearSelection();
     this.#wasEvicting = residents?.databases.some(({ evicted }) => evicted > 0) ?? false;
-    // The set lacks the keys that were in the disk tier.
-    const evicting = deps.tier ? 0 : (residents?.evicting ?? 0);
+    const evicting = residents?.evicting ?? 0;
     this.#evicting = evictableOf(this.store, evicting) & ~this.store.durableDatabases;
     for (const arena of residents ? this.store.arenas : [])
       arena.headerWord('H_RECENCY_QUANTUM')[0] = residents?.recencyQuantum ?? 0;

@@ -71,11 +71,8 @@ export function isCancelled({ stop }: Pick<SaveTask, 'stop'>): boolean {
   return Atomics.load(new Int32Array(stop), 0) !== 0;
 }
 
-/**
- * Replaces the file, and returns the number of its scan requests. Throws on an I/O error or if it
- * is cancelled, and then keeps the old one.
- */
-export function saveResidents(task: SaveTask, { device, pause }: LoadDeps): number {
+/** Replaces the file. Throws on an I/O error or if it is cancelled, and then keeps the old one. */
+export function saveResidents(task: SaveTask, { device, pause }: LoadDeps): void {
   const path = join(task.folder, RESIDENT_SET);
   const store = Store.attach(task.store);
   const sink = device.create(path + TEMP_SUFFIX);
@@ -91,10 +88,8 @@ export function saveResidents(task: SaveTask, { device, pause }: LoadDeps): numb
       databases,
       evicting: evictingOf(store),
     });
-    let pages = 0;
     file.add(encodeRecord({ ...FIELDS, version: store.highestVersion, value: Buffer.from(state) }));
     for (const entries of listEntries(store, task, pause)) {
-      pages++;
       if (isCancelled(task)) throw new Error('no time is left');
       file.add(encodeRecord({ ...FIELDS, version: 0n, value: entries }));
       if (file.pendingBytes < SYNC_BYTES) continue;
@@ -103,7 +98,6 @@ export function saveResidents(task: SaveTask, { device, pause }: LoadDeps): numb
     }
     file.finish();
     device.rename(path + TEMP_SUFFIX, path);
-    return pages;
   } finally {
     sink.close();
     removeFiles(device, [path + TEMP_SUFFIX]);

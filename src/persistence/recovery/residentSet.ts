@@ -4,7 +4,8 @@
  * come from the log alone, so a stale or wrong set cannot bring back an old value.
  *
  * A key that was evicted before the set was saved stays absent, even if there is room for it. A
- * client may have deleted all keys that a scan listed, and no scan lists an evicted key.
+ * client may have deleted all keys that a scan listed, and no scan lists an evicted key. The keys
+ * on the disk tier are in the set for that reason alone, so their entries name no database.
  *
  * It is an open-addressing hash table of key hashes, which the loader threads share.
  *
@@ -24,6 +25,8 @@ const RANK = 2;
 const NEWEST = 3;
 const RANKS = 256;
 const SELECTED = 1 << 16;
+/** No mask of databases has this bit, so such an entry is never selected. */
+const NO_DATABASE = 31;
 /** The hashes have no secret key, so this bounds the work that colliding keys can cause. */
 const MAX_PROBES = 512;
 const VERSIONS_PER_MS = 2 ** 22;
@@ -51,7 +54,8 @@ export function entriesOf(page: Uint8Array): Uint8Array {
     at = keyAt + u16At(page, at);
     words[to] = hashKey(page, keyAt, at) || 1;
     words[to + BYTES] = u32At(page, at + 8);
-    words[to + RANK] = (page[at] as number) | (databaseOf(page, keyAt, at) << 8);
+    const database = words[to + BYTES] === 0 ? NO_DATABASE : databaseOf(page, keyAt, at);
+    words[to + RANK] = (page[at] as number) | (database << 8);
     words[to + NEWEST] = hashKey(page, keyAt, at, SECOND_MULTIPLIER);
   }
   return new Uint8Array(words.buffer, 0, 4 * to);

@@ -84,7 +84,7 @@ describe('a node with a log', () => {
     await withClient(server, check);
     expect((await server.stop()).code).toBe(0);
     const { stdout } = await orlop(['log', 'verify', temp.dataDir]);
-    expect(stdout.match(/intact$/gm)).toHaveLength(2);
+    expect(stdout.match(/\.orlop .* intact$/gm)).toHaveLength(2);
   });
 
   it('restarts with its hot keys when it is full, and starts without their list', async () => {
@@ -213,4 +213,22 @@ describe('a node with a log', () => {
     expect(loaded.output()).toMatch(/"records":200000,.*"msg":"data log loaded"/);
     await loaded.stop();
   });
+});
+
+it('loads no evicted key of a namespace after its clear and a crash', async () => {
+  let server = await start('--memory', '32mb');
+  await withClient(server, async (client) => {
+    const pages = client.namespace('page');
+    const value = 'p'.repeat(10_000);
+    for (let first = 0; first < 5000; first += 100)
+      await pages.setMany(Array.from({ length: 100 }, (_, n) => [first + n, value]));
+    expect(await pages.get(0)).toBeUndefined();
+    await pages.clear();
+  });
+  await server.stop('SIGKILL');
+  server = await start('--memory', '32mb');
+  await withClient(server, async (client) => {
+    for await (const key of client.scan()) expect.fail(`${key} has returned`);
+  });
+  await server.stop();
 });

@@ -3,7 +3,13 @@ import type { Client } from '../../../src/client/client.js';
 import type { ClientOptions } from '../../../src/client/options.js';
 import { FrameWriter } from '../../../src/protocol/frameWriter.js';
 import { STATUS } from '../../../src/protocol/status.js';
-import { OP_GET, OP_SCAN, OP_SET, RESPONSE_CURSOR } from '../../../src/protocol/wire.js';
+import {
+  OP_GET,
+  OP_SCAN,
+  OP_SET,
+  OP_SYNC_EVICTIONS,
+  RESPONSE_CURSOR,
+} from '../../../src/protocol/wire.js';
 import { applyChange } from '../../../src/topology/change.js';
 import type { Member } from '../../../src/topology/topology.js';
 import { encodeScanPage } from '../../support/scanPage.js';
@@ -278,6 +284,12 @@ describe('a scan', () => {
     const listing = collect(client.scan({ everyCopy: true }));
     await env.tick();
     for (const id of ['a', 'b', 'c']) page(nodes, id, id === nodes.ownersOf(key)[1] ? [key] : []);
+    await env.tick();
+    for (const socket of ['a', 'b', 'c'].map((id) => nodes.socket(id))) {
+      const { id = -1, opcode } = socket.requests().at(-1) ?? {};
+      expect(opcode).toBe(OP_SYNC_EVICTIONS);
+      socket.respond({ id, opcode: OP_SYNC_EVICTIONS, status: OK });
+    }
     expect(await listing).toEqual([key]);
   });
 

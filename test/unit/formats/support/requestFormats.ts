@@ -130,6 +130,7 @@ const REQUESTS: Record<string, Partial<Request>> = {
   OP_UNWATCH: { key },
   OP_CHANGES: { flags: wire.FLAG_VERSION | wire.FLAG_CURSOR, version: 5n, cursor: 9n },
   OP_SYNC_CHANGES: {},
+  OP_SYNC_EVICTIONS: {},
   OP_TXN: transactionRequest({ onSuccess: [{ op: 'get', key }] }),
   OP_COMPARE: { key, ...WITH_VERSION },
   OP_LOCK: lockRequest(key, 'a/secret', 1000, { wait: { holdMs: 100, attempt: 2 } }),

@@ -38,7 +38,8 @@ function ranksOf(rig: Rig): Map<string, number> {
     for (let at = 0; at < body.length; at += 12) {
       const keyAt = at + 2;
       at = keyAt + body.readUInt16LE(at);
-      ranks.set(body.toString('latin1', keyAt, at), body.readUInt8(at));
+      const isStub = body.readUInt32LE(at + 8) === 0;
+      if (!isStub) ranks.set(body.toString('latin1', keyAt, at), body.readUInt8(at));
     }
     cursor = response.cursor ?? 0n;
   } while (cursor !== 0n);
@@ -48,7 +49,7 @@ function ranksOf(rig: Rig): Map<string, number> {
 /** The share of the keys in `before` that have about the same rank in `after`. */
 function keptShare(before: Map<string, number>, after: Map<string, number>, within = 0): number {
   const kept = [...before].filter(
-    ([key, rank]) => Math.abs((after.get(key) ?? -999) - rank) <= within,
+    ([key, rank]) => Math.abs((after.get(key) ?? Number.NaN) - rank) <= within,
   );
   return kept.length / before.size;
 }
@@ -99,6 +100,8 @@ describe('with other settings', () => {
   test.each(variants(POLICIES.slice(0, 2)))('the highest ranks come first: %s', async (policy) => {
     const node = new FullNode({ store: { policy } });
     node.load(2);
+    // The cleaner goes on evicting during any request, also during these scans.
+    const before = ranksOf(node.rig);
     await node.save();
     const held = ranksOf(node.rig);
     const smaller = ranksOf((await node.restart({ memoryBytes: 2 * MIB })).rig);
@@ -108,7 +111,7 @@ describe('with other settings', () => {
     expect(Math.max(...left), REPLAY).toBeLessThanOrEqual(loaded.sort((a, b) => a - b)[50] ?? 0);
     const larger = ranksOf((await node.restart({ memoryBytes: 6 * MIB })).rig);
     expect(keptShare(held, larger), REPLAY).toBe(1);
-    expect(larger.size, REPLAY).toBe(held.size);
+    expect(keptShare(larger, before, Number.POSITIVE_INFINITY), REPLAY).toBe(1);
     for (const other of [{ policy: 'tinylfu' }, { arenas: 2 }] as const) {
       const { rig } = await node.restart(other);
       expect(node.hitRatio() - node.hitRatio(rig), REPLAY).toBeLessThan(2);
@@ -119,7 +122,6 @@ describe('with other settings', () => {
     const memoryBytes = (bytes === 100 ? 2 : 4) * MIB;
     const node = new FullNode({ store: { memoryBytes }, valueBytes: bytes });
     node.load(2);
-    const withoutSet = await node.restart({ tier: TIER });
     await node.save();
     const { rig } = await node.restart({ tier: TIER });
     const inMemory = ranksOf(rig);
@@ -128,14 +130,12 @@ describe('with other settings', () => {
       hottest.filter((key) => !inMemory.has(key)),
       REPLAY,
     ).toEqual([]);
-    // Equal ratios are sums in different orders, which may differ by rounding.
-    expect(node.hitRatio(withoutSet.rig) - node.hitRatio(rig), REPLAY).toBeLessThan(1e-9);
     expect(node.hitRatio() - node.hitRatio(rig), REPLAY).toBeLessThan(3);
   });
 
   // Values of these sizes take more memory than estimated, and so part of that for the stubs.
   test.each([3400, 6000])('a disk tier keeps every key with values of %i bytes', async (bytes) => {
-    const node = new FullNode({ valueBytes: bytes });
+    const node = new FullNode({ store: { tier: TIER }, valueBytes: bytes });
     const keys = Math.floor(1.5 * node.capacity);
     node.run(keys, (n) => ({ op: OP.SET, key: `key ${n}`, value: new Uint8Array(bytes) }));
     await node.save();
@@ -218,15 +218,22 @@ test('a stale set brings back no old value, and keeps the newest writes', async 
   expect((await node.restart()).rig.scan()).toEqual([]);
 });
 
-test('evicted keys stay absent after all that a scan has listed were deleted', async () => {
-  const node = new FullNode();
-  node.load(2);
-  await compactUntilIdle(node.log, node.compactor);
-  node.load(0.2);
+test.each([
+  ['in memory', {}],
+  ['with a disk tier', { store: { tier: TIER } }],
+])('evicted keys stay absent after a scan has deleted all: %s', async (_, options) => {
+  const node = new FullNode(options);
+  // The small values are evicted without a stub.
+  const value = (n: number): Uint8Array => new Uint8Array(n % 2 === 0 ? 2000 : 100);
+  const write = (first: number, count: number): void =>
+    node.run(count, (n) => ({ op: OP.SET, key: `key ${first + n}`, value: value(n) }));
+  write(0, 2 * node.capacity);
+  await node.save();
+  write(2 * node.capacity, 1000);
+  expect(node.rig.store.stats().tier.items > 0).toBe('store' in options);
   const listed = node.rig.scan('key ', 10_000);
   node.run(listed.length, (n) => ({ op: OP.DELETE, key: listed[n] ?? '' }));
-  node.compactor.maybeCompact();
-  await node.compactor.stop();
+  expect(await node.compactor.syncEvictions()).toBe(true);
   for (const memoryBytes of [4 * MIB, 32 * MIB]) {
     const { rig } = await node.restart({ memoryBytes });
     expect(rig.scan('key ', 10_000).length, REPLAY).toBe(0);

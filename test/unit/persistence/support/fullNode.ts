@@ -3,6 +3,7 @@ import { cpSync } from 'node:fs';
 import { seededRandom } from '../../../../src/base/random.js';
 import type { Compactor } from '../../../../src/persistence/compaction/compactor.js';
 import type { Device } from '../../../../src/persistence/disk/device.js';
+import { Locator } from '../../../../src/persistence/tier/locator.js';
 import type { StoreOptions } from '../../../../src/store/store.js';
 import { MIB, Rig } from '../../../support/rig.js';
 import { seed } from '../../../support/seed.js';
@@ -43,7 +44,9 @@ export class FullNode {
     const memoryBytes = store?.memoryBytes ?? SIZES.memoryBytes;
     this.rig = new Rig({ ...SIZES, lanes: 3, feedBytes: MIB, build: 'release', ...store });
     const shared = { fileBytes: MIB, ...(device && { device }) };
-    this.log = new LogRig({ ...shared, rig: this.rig, lanes: 2, fsync: 'never' });
+    const clock = { nowMs: () => this.rig.nowMs, monotonicMs: () => this.rig.nowMs };
+    const tier = store?.tier && { locator: Locator.open(this.rig.store, 2, clock) };
+    this.log = new LogRig({ ...shared, ...tier, rig: this.rig, lanes: 2, fsync: 'never' });
     const warn = (_: object, message: string): void => void this.warnings.push(message);
     const logger = { info: () => undefined, warn, error: warn };
     this.compactor = inlineCompactor(this.log, { ...shared, logger });
