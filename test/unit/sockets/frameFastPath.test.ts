@@ -2,7 +2,11 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import * as ws from 'ws';
-import { FRAGMENT_BYTES, FrameFastPath } from '../../../src/sockets/frameFastPath.js';
+import {
+  FRAGMENT_BYTES,
+  FrameFastPath,
+  MIN_FRAGMENT_BYTES,
+} from '../../../src/sockets/frameFastPath.js';
 import { checkProperty } from '../../support/seed.js';
 
 const FILE = 'test/unit/sockets/frameFastPath.test.ts';
@@ -70,7 +74,9 @@ test.each(['client', 'server'] as const)(
     const readSizes = fc.array(fc.oneof(fc.nat(15), fc.nat(400), fc.nat(100_000)), {
       maxLength: 30,
     });
-    const property = fc.property(fc.array(frames, { maxLength: 10 }), readSizes, (list, sizes) => {
+    // The fast path joins large fragments, which have their own tests below.
+    const others = frames.filter(({ fin, length }) => fin || length < MIN_FRAGMENT_BYTES);
+    const property = fc.property(fc.array(others, { maxLength: 10 }), readSizes, (list, sizes) => {
       const { wire, expected } = encode(list, sender === 'client');
       const actual = new Transcript();
       const reader = new FrameFastPath(actual, MAX_PAYLOAD_BYTES, sender);
