@@ -1,7 +1,8 @@
 /** `orlop backup`: streams a backup from a node, verifies it, and writes it to a file or pipe. */
 import { once } from 'node:events';
-import { createWriteStream } from 'node:fs';
+import { createWriteStream, existsSync } from 'node:fs';
 import { realpath, rename, rm, stat } from 'node:fs/promises';
+import { dirname } from 'node:path';
 import { pipeline as joined, type Writable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { createGzip } from 'node:zlib';
@@ -101,6 +102,8 @@ export async function writeOutput(
   const existing = await stat(resolved).catch(() => undefined);
   if (existing?.isDirectory()) throw new InputError(`${file} is a directory: name a file in it`);
   if (existing !== undefined && !existing.isFile()) return write(createWriteStream(resolved));
+  if (!existsSync(dirname(resolved)))
+    throw new InputError(`the directory of ${file} does not exist: create it first`);
   // The name is random because another backup to the same file may be in progress.
   const tempPath = `${resolved}.${Buffer.from(systemRandom.bytes(6)).toString('hex')}.part`;
   const target = createWriteStream(tempPath, {

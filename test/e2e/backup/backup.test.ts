@@ -174,7 +174,7 @@ describe.each(SLOW_SUITE_LISTENERS)('backup and restore ($name)', ({ flags }) =>
     expect((await send('/cache/restore')).status).toBe(400);
     const file = join(temp.root, 'none', 'all.orlop');
     const run = await orlop(['backup', file, '--url', server.url]);
-    expect(run.stderr).toContain('no such file or directory');
+    expect(run.stderr).toContain('does not exist: create it first');
     expect(existsSync(`${file}.part`)).toBe(false);
   });
 
