@@ -55,6 +55,7 @@ import { Broker, type ConnectBroker } from '../services/pubsub/broker.js';
 import { PubSub } from '../services/pubsub/pubSub.js';
 import { PubSubService } from '../services/pubsub/pubSubService.js';
 import { ClusterChanges, type ClusterChangesListener } from '../services/watch/clusterChanges.js';
+import { budgetSpareWriters } from '../sockets/spareWriters.js';
 import type { StoreLane } from '../store/lane.js';
 import type { Store } from '../store/store.js';
 import type { ConnectStrong } from '../strong/keyspace.js';
@@ -166,6 +167,7 @@ export class ServerThread implements ExchangeHost {
     this.view = cluster;
     this.progress = clusterState?.progress;
     this.counters = sharedState.counters(lane.index);
+    budgetSpareWriters(limits.budget?.waitingBytes);
     const countRejection = (): void => this.count('rejected');
     this.reserve = new ConnectionReserve({ ...deps, lane: lane.index, countRejection });
     this.access = this.#createAccessControl();

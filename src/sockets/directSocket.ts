@@ -4,6 +4,7 @@
  */
 import { writeSync, writevSync } from 'node:fs';
 import { connect, Socket, type SocketConstructorOpts } from 'node:net';
+import { MIN_SPARE_BYTES, spareWriters } from './spareWriters.js';
 
 /** By default, a thread's sockets read into this buffer. Zeroing it would make it resident. */
 const READ_BUFFER: Uint8Array = new Uint8Array(Buffer.allocUnsafeSlow(512 * 1024).buffer);
@@ -84,7 +85,18 @@ export function writeDirectly(socket: Socket, descriptor: number, parts: readonl
     if (written < part.length) rest = [...(rest ?? []), part.subarray(Math.max(0, written))];
     written -= part.length;
   }
-  if (rest !== undefined) socket.write(Buffer.concat(rest));
+  if (rest !== undefined) writeCopy(socket, rest);
+}
+
+function writeCopy(socket: Socket, parts: readonly Uint8Array[]): void {
+  const bytes = parts.reduce((sum, { length }) => sum + length, 0);
+  if (bytes < MIN_SPARE_BYTES) {
+    socket.write(Buffer.concat(parts, bytes));
+    return;
+  }
+  const copy = spareWriters.take(bytes);
+  for (const part of parts) copy.data(part);
+  socket.write(copy.frame(), (error) => error ?? spareWriters.release(copy));
 }
 
 /** Writes the first `length` bytes without blocking, and returns how many the kernel has taken. */

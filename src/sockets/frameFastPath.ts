@@ -9,9 +9,9 @@
  *
  *   | FIN, opcode | MASK, length | 0, 2 or 8 bytes of length, big-endian | mask 0 or 4 | payload |
  */
-import { FrameWriter } from '../protocol/frameWriter.js';
-import { WriterPool } from '../protocol/writerPool.js';
+import type { FrameWriter } from '../protocol/frameWriter.js';
 import type { ReadingSocket } from './directSocket.js';
+import { spareWriters } from './spareWriters.js';
 
 /** The first byte of a frame that is a whole binary message. */
 export const FINAL_BINARY = 0x82;
@@ -34,8 +34,6 @@ const FINAL_PING = 0x89;
 const MASK_BYTES = 4;
 /** Shorter payloads are unmasked byte by byte, because a view costs more than it saves. */
 const MIN_WORDWISE_BYTES = 96;
-/** Shared by a thread's connections, for the frames that are split across reads. */
-const partials = new WriterPool((capacity) => new FrameWriter(capacity));
 
 export interface FrameSink {
   /** The payload of a message, valid only during the call. */
@@ -142,7 +140,7 @@ export class FrameFastPath {
       at = end;
       if (this.#parse(partial.bytes, 0, partial.at) === 0) continue;
       this.#partial = undefined;
-      if (this.#fragments.at(-1)?.buffer !== partial.bytes.buffer) partials.release(partial);
+      if (this.#fragments.at(-1)?.buffer !== partial.bytes.buffer) spareWriters.release(partial);
     }
     at = this.#parse(bytes, at, bytes.length);
     if (at < bytes.length) this.#keep(bytes.subarray(at));
@@ -154,10 +152,10 @@ export class FrameFastPath {
     const length = (earlier?.at ?? 0) + bytes.length;
     let partial = earlier;
     if (partial === undefined || length > partial.bytes.length) {
-      partial = partials.take(Math.max(length, Math.min(this.#neededBytes, 2 * length)));
+      partial = spareWriters.take(Math.max(length, Math.min(this.#neededBytes, 2 * length)));
       if (earlier !== undefined) {
         partial.data(earlier.frame());
-        partials.release(earlier);
+        spareWriters.release(earlier);
       }
     }
     partial.data(bytes);

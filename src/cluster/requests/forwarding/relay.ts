@@ -20,7 +20,9 @@ import type { Session } from '../../../pipeline/sessions/session.js';
 import { u32At } from '../../../protocol/bytes.js';
 import { isCallPart, isRead } from '../../../protocol/commands.js';
 import { decodeLevel, isLevelOne } from '../../../protocol/consistencyLevel.js';
+import type { FrameWriter } from '../../../protocol/frameWriter.js';
 import { firstRequest, RequestReader } from '../../../protocol/requestReader.js';
+import { copyRange } from '../../../protocol/resp/replyWriter.js';
 import { responseMessage } from '../../../protocol/response.js';
 import type { ResponseReader } from '../../../protocol/responseReader.js';
 import { STATUS } from '../../../protocol/status.js';
@@ -31,6 +33,7 @@ import {
   OP_READ_CALL,
   REQUEST_OPCODE_AT,
 } from '../../../protocol/wire.js';
+import { MIN_SPARE_BYTES, spareWriters } from '../../../sockets/spareWriters.js';
 import type { Member } from '../../../topology/topology.js';
 import type { NodeContext } from '../../replication/nodeContext.js';
 import type { Forwarder, PendingRequest } from '../../transport/forwarder.js';
@@ -75,6 +78,8 @@ class RelayedRequest implements PendingRequest, LockingRequest {
   readonly isPart: boolean;
   /** A copy of part of the frame, kept for a retry. The request starts at `at`. */
   readonly buffer: Uint8Array;
+  /** The owner of `buffer` if that is from `spareWriters`, until the request is released. */
+  readonly spare: FrameWriter | undefined;
   readonly at: number;
   readonly length: number;
   readonly keyAt: number;
@@ -106,11 +111,14 @@ class RelayedRequest implements PendingRequest, LockingRequest {
     this.opcode = reader.opcode;
     this.isRead = isRead(reader.opcode);
     this.isPart = isCallPart(reader.opcode, reader.flags);
-    this.buffer = copier.copy(reader.at, reader.end);
-    this.at = reader.at - copier.offset;
     this.length = reader.end - reader.at;
-    this.keyAt = reader.keyAt - copier.offset;
-    this.keyEnd = reader.valueAt - copier.offset;
+    this.spare = this.length < MIN_SPARE_BYTES ? undefined : spareWriters.take(this.length);
+    if (this.spare !== undefined) copyRange(reader.view, reader.at, reader.end, this.spare);
+    this.buffer = this.spare?.bytes ?? copier.copy(reader.at, reader.end);
+    const offset = this.spare === undefined ? copier.offset : reader.at;
+    this.at = reader.at - offset;
+    this.keyAt = reader.keyAt - offset;
+    this.keyEnd = reader.valueAt - offset;
     this.timeoutMs = reader.deadlineMs || DEFAULT_TIMEOUT_MS;
     this.deadlineMs = nowMs + this.timeoutMs;
   }
@@ -508,6 +516,7 @@ export class SessionRelay {
   }
 
   #release(request: RelayedRequest): void {
+    if (request.spare !== undefined) spareWriters.release(request.spare);
     releaseWaiting(this.#session, request.length);
     this.#relay.unfinished--;
     invariant(this.#relay.unfinished >= 0, 'a relayed request is released once');

@@ -269,6 +269,18 @@ describe('when the peer refuses counters', () => {
     expect(results()).toEqual(['1', '2', '3']);
   });
 
+  test('large ones keep their bytes, although others have used the same buffers', () => {
+    const { send, submit, keyOf, cluster, results } = refusing();
+    const values = [...'xy'].map((it) => it.repeat(20_000));
+    const other = { ...set('z'.repeat(20_000)), key: keyOf('bc') };
+    submit(other);
+    cluster.run();
+    submit(...values.map(set));
+    cluster.run(10);
+    send(other, GET);
+    expect(results()).toEqual([OK, OK, OK, OK, values[1]]);
+  });
+
   test('one that a later write has overtaken is not retried', () => {
     const { send, results } = refusing();
     send(INCR, set('5'), INCR);
