@@ -37,6 +37,8 @@ const { MORE, UNCHANGED, OTHER_ARENA } = OUTCOME;
 export class BatchedCalls {
   /** Whether the latest `run` has stopped at a call that the core cannot finish. */
   needsAttempt = false;
+  /** The work of the latest `run`, in the core's units. */
+  workDone = 0;
   readonly #engine: Engine;
   readonly #output: FrameWriter;
   readonly #deps: BatchedCallsDeps;
@@ -99,6 +101,7 @@ export class BatchedCalls {
       arena = workspace.word(W.KEY_ARENA);
       if (outcome === UNCHANGED) onCalled(session, workspace.word(W.REQUEST_ID) >>> 0, NO_CHANGES);
     }
+    this.workDone = workDone;
     this.needsAttempt = done === 0 || ![MORE, UNCHANGED, OTHER_ARENA].includes(outcome);
     return at + done;
   }

@@ -24,9 +24,10 @@ import type { QueuedFrame } from '../../pipeline/sessions/frameQueue.js';
 import type { Session } from '../../pipeline/sessions/session.js';
 import { BUSY_THREAD_MS, COUNTER, increment } from '../../pipeline/sharedState.js';
 import { u32At } from '../../protocol/bytes.js';
+import { isCall } from '../../protocol/commands.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
 import { maxNameBytes } from '../../protocol/request.js';
-import { RequestReader } from '../../protocol/requestReader.js';
+import { isWellFramed, RequestReader } from '../../protocol/requestReader.js';
 import { writeLookups } from '../../protocol/resp/call.js';
 import { ReplyWriter } from '../../protocol/resp/replyWriter.js';
 import { encodeResponse } from '../../protocol/response.js';
@@ -35,6 +36,7 @@ import * as wire from '../../protocol/wire.js';
 import type { Origin } from '../../security/audit.js';
 import { isLimited } from '../../security/callLimits.js';
 import { ExclusiveSection } from '../../store/exclusiveSection.js';
+import { WORK_SLICE } from '../engine/workspace.js';
 import { loadScriptEngine } from '../scripting/evalCommands.js';
 import {
   Attempt,
@@ -121,12 +123,25 @@ export class RedisCallRunner implements CallRunner {
   }
 
   runAtOnce(session: Session, frame: Uint8Array): number {
-    const { executor, clock } = this.#deps;
-    const nowMs = clock.nowMs();
+    const { executor } = this.#deps;
     this.#output.clear(KEEP_OUTPUT_BYTES);
-    const end = executor.lendLane(() => this.#core.run(session, frame, 0, nowMs, nowMs)) ?? 0;
+    const end = executor.lendLane(() => this.#runInCore(session, frame)) ?? 0;
     if (end > 0) executor.respond(session, this.#output.frame());
     return end;
+  }
+
+  /** A run takes only one large call, and the calls that are left for a turn have to be copied. */
+  #runInCore(session: Session, frame: Uint8Array): number {
+    const core = this.#core;
+    const nowMs = this.#deps.clock.nowMs();
+    let at = 0;
+    let work = 0;
+    do {
+      at = core.run(session, frame, at, nowMs, nowMs);
+      work += core.workDone;
+      if (core.needsAttempt || work >= WORK_SLICE / 2 || this.#output.at >= SLICE_BYTES) break;
+    } while (isWellFramed(frame, at) && isCall(frame[at + wire.REQUEST_OPCODE_AT] as number));
+    return at;
   }
 
   keysOf(request: Uint8Array, own: Uint8Array): Uint8Array[] {

@@ -117,6 +117,14 @@ test("a peer's costly calls need turns after a millisecond of work", async () =>
   expect(f.runFor(0, [], peer)).toEqual(costly.map((_, n) => `:${500_001 + n}`));
 });
 
+test("a peer's large calls need no turn while their work is small", async () => {
+  const f = await Fixture.start();
+  const peer = f.session(PEER);
+  const large = [...'abc'].map((key) => call(['set', key, key.repeat(50_000)]));
+  f.pipeline.submit(peer, frameOf(...large));
+  expect(peer.responses).toHaveLength(3);
+});
+
 test('above level one, the stages learn of every call that has not written its key', async () => {
   const f = await Fixture.start();
   vi.spyOn(f.view, 'hasPeers', 'get').mockReturnValue(true);
