@@ -130,7 +130,8 @@ function contextOf({ gossip }: Network, options: ClusterOptions) {
     sharedState,
     sendLocal,
     callLocalFrame,
-    forwarder: () => forwarder,
+    // A thread has a forwarder if its node has a cluster state.
+    forwarder: forwarder as Forwarder,
     gossip,
     rpc: gossip.rpc,
     adminRpc: new AdminRpc(gossip.rpc),
@@ -243,7 +244,7 @@ function createController(
 
 function createMasters(context: Context, { links, controller, data }: Base) {
   const { config, view, store } = context;
-  const { recoveryGate, catchUpGate } = data.repairs;
+  const { recoveryGate, catchUpGate, record } = data.repairs;
   const lease: MasterLease = new MasterLease({
     ...context,
     links,
@@ -265,7 +266,7 @@ function createMasters(context: Context, { links, controller, data }: Base) {
     links,
     lease,
     handover,
-    catchUpGate,
+    record,
     mayBeMissingWritesFrom: (id) => recoveryGate.needsRepairFrom(id),
     hasDurableWrites: () => data.durable?.hasCaughtUp() ?? true,
     propose: (change) => controller.metadata.propose(change),

@@ -79,7 +79,7 @@ export interface DataPlaneDeps
   /** The lane, the pipeline and the forwarder are the main thread's. */
   readonly lane: StoreLane;
   readonly pipeline: Pipeline;
-  readonly forwarder: () => Forwarder | undefined;
+  readonly forwarder: Forwarder;
   readonly callLocalFrame: CallLocalFrame;
   /** Called before the records of a feed are freed, for the change stream. */
   readonly beforeRelease?: (feedIndex: number) => void;

@@ -195,11 +195,6 @@ export class Pipeline {
     return this.#executor.done && this.#stages.every(({ idle }) => idle !== false);
   }
 
-  /** See `Stage.prepareStop`. */
-  async prepareStop(): Promise<void> {
-    await Promise.all(this.#stages.map((stage) => stage.prepareStop?.()));
-  }
-
   /** The open sessions by slot, with gaps. */
   get sessions(): readonly (Session | undefined)[] {
     return this.#executor.sessions;

@@ -53,7 +53,5 @@ export interface Stage {
   close?(session: Session): void;
   /** False while the stage still owes a response; a draining node waits for it. */
   readonly idle?: boolean;
-  /** Called in a drain, after the clients have left and while the peers are still connected. */
-  prepareStop?(): Promise<void>;
   stop?(): void;
 }

@@ -574,7 +574,7 @@ export class ServerThread implements ExchangeHost {
     if (scope === 'all') this.endAll(code);
     else {
       this.#end(code, ({ isPeer }) => !isPeer);
-      if (!this.#failed) await this.pipeline.prepareStop();
+      if (!this.#failed) await this.delivery?.prepareStop();
     }
   }
 

@@ -363,20 +363,19 @@ export class ClusterView {
   }
 
   /**
-   * Whether this node may serve a role for the key in `bytes[at, end)`, under a strategy with
-   * primaries. Writes and the reads of a chain also need the lease. A node that is stepping down
-   * refuses writes, because its successor needs all of them.
+   * Whether this node may serve a role for a key, under a strategy with primaries. Writes and the
+   * reads of a chain also need the lease. A node that is stepping down refuses writes, because its
+   * successor needs all of them.
    */
-  canServe(role: Role, bytes: Uint8Array, at = 0, end = bytes.length): boolean {
+  canServe(role: Role, key: Uint8Array): boolean {
     const holders = this.#holders();
     if (holders === undefined) return false;
-    const partition = holders.partitionOf(bytes, at, end);
-    if (!holders.has(role, partition, this.#self)) return false;
+    const hasRole = (owners: Owners): boolean =>
+      owners.has(role, owners.partitionOf(key), this.#self);
+    if (!hasRole(holders)) return false;
     if (role === 'write' && this.#masterState.isSteppingDown) return false;
     if (this.#roles.isConfirmed) return true;
-    return this.#roles.heldThroughout(({ holders: owners }) =>
-      owners.has(role, owners.partitionOf(bytes, at, end), this.#self),
-    );
+    return this.#roles.heldThroughout((it) => hasRole(it.holders));
   }
 
   /** The master of a key, which may be down. Undefined if all its owners are demoted. */

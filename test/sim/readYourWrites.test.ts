@@ -136,7 +136,7 @@ describe.each(['multi-master', 'primary-replica'] as const)(
       let isPrepared = false;
       void cluster
         .node('a')
-        .thread.pipeline.prepareStop()
+        .thread.delivery?.prepareStop()
         .then(() => {
           isPrepared = true;
         });

@@ -155,7 +155,7 @@ export class TestReplica {
     };
     const client = new RepairClient({
       ...this.#deps,
-      forwarder: () => undefined,
+      forwarder: { request: () => expect.fail(), requestBatch: () => expect.fail() },
       connected: () => undefined,
       rpc,
     });

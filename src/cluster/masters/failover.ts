@@ -17,7 +17,7 @@ import type { Timer } from '../../base/timers.js';
 import type { Change } from '../../topology/change.js';
 import { type Member, membersOf, type Topology } from '../../topology/topology.js';
 import type { LinkMonitor } from '../membership/linkMonitor.js';
-import type { CatchUpGate } from '../repair/rejoin/catchUpGate.js';
+import type { RepairRecord } from '../repair/rejoin/repairRecord.js';
 import type { NodeContext } from '../replication/nodeContext.js';
 import type { MasterHandover } from './masterHandover.js';
 import type { MasterLease } from './masterLease.js';
@@ -46,7 +46,7 @@ export interface FailoverDeps
   readonly propose: (change: Change) => void;
   /** Whether this node may have lost acknowledged writes that node `id` still has. */
   readonly mayBeMissingWritesFrom: (id: string) => boolean;
-  readonly catchUpGate: Pick<CatchUpGate, 'hasRepairedFrom' | 'missedSinceMs' | 'onCaughtUp'>;
+  readonly record: Pick<RepairRecord, 'hasRepairedFrom' | 'formerMasterMs'>;
 }
 
 const TICK_MS = { steppingDown: 10, rejoining: 50, idle: 500 };
@@ -130,7 +130,7 @@ export class Failover {
   }
 
   #facts(): RoleFacts {
-    const { view, progress, lease, handover, links, catchUpGate, hasDurableWrites } = this.#deps;
+    const { view, progress, lease, handover, links, record, hasDurableWrites } = this.#deps;
     const nowMs = this.#deps.clock.monotonicMs();
     const { absentee } = lease;
     return {
@@ -144,8 +144,8 @@ export class Failover {
       absentee: absentee !== undefined && handover.knowsState(absentee) ? absentee : undefined,
       confirmationWait: handover.wait,
       hasEverCaughtUp: this.#hasEverCaughtUp,
-      missedMs: new Map([...catchUpGate.missedSinceMs].map(([id, ms]) => [id, nowMs - ms])),
-      hasRepairedFrom: (id) => catchUpGate.hasRepairedFrom(id),
+      missedMs: new Map([...record.formerMasterMs].map(([id, ms]) => [id, nowMs - ms])),
+      hasRepairedFrom: (id) => record.hasRepairedFrom(id),
       mayBeMissingWritesFrom: this.#deps.mayBeMissingWritesFrom,
       canSucceed: (id) => handover.canSucceed(id),
       hasHandedOverTo: (id) => handover.hasDeliveredTo(id) && handover.knowsState(id),
@@ -162,7 +162,7 @@ export class Failover {
   }
 
   #tick(): void {
-    const { view, handover, catchUpGate, clock } = this.#deps;
+    const { view, handover, record, clock } = this.#deps;
     const { isDemoted } = view;
     const facts = this.#facts();
     const stepsDown = shouldStepDown(facts);
@@ -182,7 +182,7 @@ export class Failover {
     this.waits.record(view.hasPeers ? step : { phase: step.phase });
     if (step.phase === 'awaitingRestoration') {
       this.#hasEverCaughtUp = true;
-      catchUpGate.onCaughtUp();
+      record.formerMasterMs.clear();
     }
     if (step.proposal !== undefined) this.#propose(step.proposal);
     if (!stepsDown && view.isSettled) this.#onSteppedDown?.();

@@ -66,7 +66,7 @@ export interface RoleFacts extends Pick<NodeContext, 'view' | 'progress'> {
   readonly confirmationWait: Wait | undefined;
   /** Whether this node has caught up at least once since it started. */
   readonly hasEverCaughtUp: boolean;
-  /** For each repair in `CatchUpGate.missedSinceMs`, how long it has been needed. */
+  /** For each repair in `RepairRecord.formerMasterMs`, how long it has been needed. */
   readonly missedMs: ReadonlyMap<string, number>;
   hasRepairedFrom(id: string): boolean;
   /** Whether this node may have lost acknowledged writes that node `id` still has. */

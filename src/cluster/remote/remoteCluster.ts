@@ -5,9 +5,9 @@
  *   fan-out ─▶ one `RemoteMember` per owner of the key ─▶ MERGE, which the owner does not pass on
  *   `Resync` ◀─ the keys that this node holds, from each remote member
  */
+
 import { ALL_DATABASES } from '../../base/databases.js';
 import { parseHostPort } from '../../base/hosts.js';
-import { routingSlotOf, SLOTS } from '../../base/slot.js';
 import { sumOf } from '../../base/sum.js';
 import { selectsNothing } from '../../pipeline/walk.js';
 import type { RemoteState } from '../../protocol/remoteStates.js';
@@ -19,6 +19,7 @@ import { ClusterView } from '../../topology/view.js';
 import { isAmong, selectByOwners } from '../repair/keySelection.js';
 import { ReadNotifier } from '../repair/readNotifier.js';
 import type { OutboxLimits } from '../replication/outbox.js';
+import { OwnerRoutes } from '../replication/ownerRoutes.js';
 import { dividedOutboxLimits } from '../replication/peerState.js';
 import type { ReplicationProgress } from '../shared/replicationProgress.js';
 import { Forwarder } from '../transport/forwarder.js';
@@ -86,8 +87,10 @@ export class RemoteCluster {
   readonly #deps: RemoteClusterDeps;
   readonly #remoteView = new ClusterView();
   readonly #members = new Map<string, RemoteMember>();
-  /** The owners of each slot, computed lazily. */
-  readonly #routes = new Array<readonly RemoteMember[] | undefined>(SLOTS);
+  readonly #routes = new OwnerRoutes({
+    view: this.#remoteView,
+    create: (ids) => ids.flatMap((id) => this.#members.get(id) ?? []),
+  });
   readonly #gaps: Gaps;
   readonly #backlog: Backlog;
   readonly #lastContact: RemoteContacts;
@@ -282,7 +285,7 @@ export class RemoteCluster {
     for (const [id, member] of members)
       if (!this.#members.has(id)) this.#members.set(id, this.#open(member));
     if (members.size > 0) this.#behindSinceMs = undefined;
-    this.#routes.fill(undefined);
+    this.#routes.clear();
   }
 
   /** The writes that a former member has not received are missing from its successor, too. */
@@ -338,7 +341,7 @@ export class RemoteCluster {
       return;
     }
     this.#sentWrites++;
-    for (const owner of this.#ownersOf(feed)) owner.put(feed, nowMs);
+    for (const owner of this.#routes.of(feed)) owner.put(feed, nowMs);
   }
 
   /**
@@ -349,19 +352,6 @@ export class RemoteCluster {
     if (nowMs + COPY_TRANSIT_MS < this.#distrustedUntilMs) return;
     this.#distrustedUntilMs = Math.floor(nowMs) + COPY_TRANSIT_MS + DISTRUST_STEP_MS;
     this.#deps.store.distrustRemoteCopies(this.#distrustedUntilMs);
-  }
-
-  #ownersOf(feed: FeedReader): readonly RemoteMember[] {
-    const view = this.#remoteView;
-    if (view.topology?.partitioner !== 'hash') return this.#membersIn(view.groupsOf(feed.key()));
-    const slot = routingSlotOf(view.unsharded, feed.memory, feed.keyAt, feed.valueAt);
-    this.#routes[slot] ??= this.#membersIn(view.groupsOfSlot(slot));
-    return this.#routes[slot];
-  }
-
-  #membersIn(groups: readonly (readonly Member[])[]): RemoteMember[] {
-    const ids = new Set(groups.flatMap((group) => group.map(({ id }) => id)));
-    return [...ids].flatMap((id) => this.#members.get(id) ?? []);
   }
 
   /** Whether writes are on their way to a connected member. */

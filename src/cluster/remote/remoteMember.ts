@@ -84,7 +84,6 @@ export class RemoteMember extends MemberStream {
     const { makeLink, limits, onRejected, isDurable } = deps;
     super(deps, member, {
       ackTimeoutMs: ACK_TIMEOUT_MS,
-      hintWindowBytes: limits.window,
       makeLink,
       link: {
         name: deps.linkName,

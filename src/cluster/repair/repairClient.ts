@@ -1,7 +1,6 @@
 /** The client side of the repair protocol (`repairMessage.ts`), and requests to peers' stores. */
 
 import { interrupt, suspend, type Task } from '../../base/task.js';
-import type { ResponseCallback } from '../../pipeline/sessions/localClient.js';
 import { ask } from '../../pipeline/walk.js';
 import type { Watermark } from '../../protocol/sessionToken.js';
 import { type Member, NO_DIGEST } from '../../topology/topology.js';
@@ -13,7 +12,7 @@ import {
 } from '../replication/watermarkCheck.js';
 import type { Forwarder } from '../transport/forwarder.js';
 import { RPC_TOPICS, type Rpc } from '../transport/rpc.js';
-import type { Batch, StoreLink } from './batches.js';
+import type { StoreLink } from './batches.js';
 import {
   decodeRepairResponse,
   encodeRepairRequest,
@@ -29,7 +28,7 @@ export interface RepairClientDeps
   readonly stats: RepairStats;
   readonly rpc: Rpc;
   /** The main thread's forwarder. */
-  readonly forwarder: () => Pick<Forwarder, 'request' | 'requestBatch'> | undefined;
+  readonly forwarder: Pick<Forwarder, 'request' | 'requestBatch'>;
   /** Returns the member if its replication link is up. */
   readonly connected: (id: string) => Member | undefined;
 }
@@ -50,29 +49,21 @@ export class RepairClient {
     return this.#deps.connected(id) !== undefined;
   }
 
-  /** Sends a request to a peer's store. Calls back with undefined if there is no connection. */
-  #sendToPeer(id: string, request: Uint8Array, callback: ResponseCallback): void {
-    const { timers, clock, forwarder, connected } = this.#deps;
-    const transport = forwarder();
-    const member = connected(id);
-    if (transport === undefined || member === undefined) timers.soon(() => callback(undefined));
-    else transport.request(member, request, clock.monotonicMs() + REQUEST_TIMEOUT_MS, callback);
-  }
-
-  /** Like `#sendToPeer`, for a batch. */
-  #sendBatchToPeer(id: string, batch: Batch): void {
-    const { timers, clock, forwarder, connected } = this.#deps;
-    const transport = forwarder();
-    const member = connected(id);
-    const deadlineMs = clock.monotonicMs() + REQUEST_TIMEOUT_MS;
-    if (transport === undefined || member === undefined) timers.soon(() => batch.done(false));
-    else transport.requestBatch(member, { ...batch, deadlineMs });
-  }
-
+  /** A request to a peer without a connection fails. */
   storeOf(id: string): StoreLink {
+    const { timers, clock, forwarder, connected } = this.#deps;
+    const deadlineMs = (): number => clock.monotonicMs() + REQUEST_TIMEOUT_MS;
     return {
-      send: (request, callback) => this.#sendToPeer(id, request, callback),
-      sendBatch: (batch) => this.#sendBatchToPeer(id, batch),
+      send: (request, callback) => {
+        const member = connected(id);
+        if (member === undefined) timers.soon(() => callback(undefined));
+        else forwarder.request(member, request, deadlineMs(), callback);
+      },
+      sendBatch: (batch) => {
+        const member = connected(id);
+        if (member === undefined) timers.soon(() => batch.done(false));
+        else forwarder.requestBatch(member, { ...batch, deadlineMs: deadlineMs() });
+      },
     };
   }
 

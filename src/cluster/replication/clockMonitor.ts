@@ -36,7 +36,7 @@ import { SkewEstimator } from './skewEstimator.js';
 export interface ClockMonitorDeps extends Pick<NodeContext, 'clock' | 'log' | 'progress'> {
   readonly store: Pick<Store, 'observeVersion' | 'highestVersion'>;
   /** The main thread's forwarder. */
-  readonly forwarder: () => Forwarder | undefined;
+  readonly forwarder: Pick<Forwarder, 'request'>;
   /**
    * Called when the skew is within the limit again. The wrong clock may have expired items early.
    * Also called when versions become acceptable that repair may have skipped.
@@ -168,7 +168,7 @@ export class ClockMonitor {
   poll(member: Member, done: (peerMs: number | undefined) => void = ignore): void {
     const { clock, forwarder, progress } = this.#deps;
     const sentMs = clock.monotonicMs();
-    forwarder()?.request(member, CLOCK_REQUEST, sentMs + POLL_TIMEOUT_MS, (response) => {
+    forwarder.request(member, CLOCK_REQUEST, sentMs + POLL_TIMEOUT_MS, (response) => {
       const peerMs = response?.status === STATUS.OK ? response.version() : undefined;
       const receivedMs = clock.monotonicMs();
       const rttMs = receivedMs - sentMs;

@@ -25,8 +25,6 @@ export interface MemberStreamDeps extends Runtime, Pick<SenderDeps, 'sendLocal'>
 interface MemberStreamOptions {
   /** Reconnect if the member acknowledges nothing for this long, even if the link looks healthy. */
   readonly ackTimeoutMs: number;
-  /** No hints are sent while more than this many bytes are queued. */
-  readonly hintWindowBytes: number;
   readonly makeLink: LinkFactory;
   readonly link: Pick<
     PeerLinkDeps,
@@ -68,7 +66,7 @@ export abstract class MemberStream {
       id: member.id,
       hints: hintStore.hints,
       sender: this.sender,
-      windowBytes: options.hintWindowBytes,
+      windowBytes: options.sender.limits.window,
       clocks,
       requestRepair: (callback) => this.requestRepair(callback),
     });

@@ -74,7 +74,6 @@ export class PeerState extends MemberStream {
     const { id } = member;
     super(deps, member, {
       ackTimeoutMs: ACK_TIMEOUT_MS,
-      hintWindowBytes: limits.window,
       makeLink: deps.makeLink ?? createWebSocketLink,
       link: {
         name: `peer ${view.self}`,

@@ -5,20 +5,14 @@
  */
 
 import type { ClockMonitor } from './clockMonitor.js';
-import type { FanOut } from './fanOut.js';
+import type { FanOut, FanOutDeps } from './fanOut.js';
 import type { HintBuffer } from './hints/hintBuffer.js';
 import type { NodeContext } from './nodeContext.js';
 import type { Sender } from './sender.js';
 
-/** The part of `PeerState` that failover uses. */
-export interface FailoverPeer {
-  readonly sender: Sender;
-  readonly row: number;
-}
-
 export interface ReplicationFailoverDeps extends Pick<NodeContext, 'view' | 'progress'> {
   readonly hints: HintBuffer;
-  readonly peers: ReadonlyMap<string, FailoverPeer>;
+  readonly peers: FanOutDeps['peers'];
   readonly clocks: Pick<ClockMonitor, 'minFutureVersion'>;
   readonly fanOut: Pick<FanOut, 'pumpPublished' | 'isBlocked'>;
 }
@@ -76,13 +70,13 @@ export class ReplicationFailover {
       barrier = { generation, endVersion: clocks.minFutureVersion, done: undefined };
       this.#barriers.set(id, barrier);
     }
-    if (barrier.done === undefined) this.#awaitDelivery(barrier, peer);
+    if (barrier.done === undefined) this.#awaitDelivery(barrier, peer.sender);
     // A wrong clock does not tell which versions are in the future.
     const hasHints = !progress.clocks.isSkewExceeded && hints.hasBelow(id, barrier.endVersion);
     return barrier.done === true && !hasHints;
   }
 
-  #awaitDelivery(barrier: DeliveryBarrier, { sender }: FailoverPeer): void {
+  #awaitDelivery(barrier: DeliveryBarrier, sender: Sender): void {
     const { fanOut } = this.#deps;
     fanOut.pumpPublished();
     if (fanOut.isBlocked) return;

@@ -513,10 +513,6 @@ export class Coordinator implements Stage, Router {
     return this.#dispatcher.idle && this.#clears.idle && this.#relay.unfinished === 0;
   }
 
-  async prepareStop(): Promise<void> {
-    await this.#deps.delivery.prepareStop();
-  }
-
   stop(): void {
     for (const unsubscribe of this.#unsubscribes) unsubscribe();
     this.#confirmationPoll?.cancel();

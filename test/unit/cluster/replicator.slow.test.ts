@@ -139,7 +139,7 @@ function open(
     positions: new PositionTable(),
     log: QUIET,
     topologyVersion: () => 1,
-    forwarder: () => forwarder,
+    forwarder,
     sendLocal: () => {},
     pipeline: {} as Pipeline,
     callLocalFrame: () => () => {},

@@ -80,11 +80,6 @@ export class CatchUpGate {
     if (members.length === 1 && members[0]?.id === view.self) this.#state.setCatchingUp(false);
   }
 
-  /** The repairs that this node needs before it takes over keys of a former master. */
-  get missedSinceMs(): ReadonlyMap<string, number> {
-    return this.#record.formerMasterMs;
-  }
-
   /** Records that a live member has been demoted, and that its last writes have not arrived. */
   onMissedWritesOf(id: string): void {
     const { links, clock } = this.#deps;
@@ -107,21 +102,11 @@ export class CatchUpGate {
     }
   }
 
-  /** Records that this node has caught up while it was demoted. */
-  onCaughtUp(): void {
-    this.#record.formerMasterMs.clear();
-  }
-
   /** Whether a repair from this peer is still needed. */
   needsRepairFrom(id: string): boolean {
     const { view } = this.#deps;
     if (this.#record.formerMasterMs.has(id)) return true;
-    return this.#state.mayBeStale && !view.isInMinority && !this.hasRepairedFrom(id);
-  }
-
-  /** Whether this node has repaired from a peer since it last fell behind. */
-  hasRepairedFrom(id: string): boolean {
-    return this.#record.hasRepairedFrom(id);
+    return this.#state.mayBeStale && !view.isInMinority && !this.#record.hasRepairedFrom(id);
   }
 
   /** Must be called continually, because a gap counts as a pause. `nowMs` is monotonic. */

@@ -40,7 +40,7 @@ export class RepairRecord {
   absenceMs = 0;
   /** A loss before the start is older than every repair. */
   lostDataMs = Number.NEGATIVE_INFINITY;
-  /** By the peer that has the writes. */
+  /** The repairs that must precede taking over keys of a former master, by the peer to ask. */
   readonly formerMasterMs = new Map<string, number>();
   /** By member, the Unix time up to which it may have made writes that this node has not seen. */
   readonly unaskedMs = new Map<string, number>();

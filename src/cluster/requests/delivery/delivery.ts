@@ -465,7 +465,7 @@ export class Delivery implements Service {
     return watermarkResponse(id, { generation, ackedRound, current });
   }
 
-  /** Lets the peers confirm this node's watermarks before it stops. */
+  /** Lets the peers confirm this node's watermarks in a drain, after the clients have left. */
   prepareStop(): Promise<unknown> {
     return new Promise((resolve) => askAll(this.#uninformedPeers(), this.#announce, resolve));
   }

@@ -73,10 +73,9 @@ class Node {
       lease,
       propose: (change) => void timers.after(1, () => cluster.decide(id, change)),
       mayBeMissingWritesFrom: (peer) => this.hasLostWrites && !this.repairedFrom.includes(peer),
-      catchUpGate: {
+      record: {
         hasRepairedFrom: (peer) => this.repairedFrom.includes(peer),
-        missedSinceMs: new Map(),
-        onCaughtUp() {},
+        formerMasterMs: new Map(),
       },
     });
     this.handover = handover;

@@ -77,10 +77,10 @@ class Fixture {
       timers: systemTimers,
       random: seededRandom(seed),
       log: { info: () => {}, warn: () => {}, error: () => {}, debug: () => {} },
-      forwarder: () => ({
+      forwarder: {
         request: (_, request, __, callback) => this.#askPeer(request, callback),
         requestBatch: (_, batch) => this.b.sendBatchFromPeer(batch),
-      }),
+      },
       sendLocal: this.a.send,
       sendLocalBatch: this.a.sendBatch,
       clearVersions: () => NO_CLEARS,

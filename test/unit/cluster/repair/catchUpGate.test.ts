@@ -45,7 +45,7 @@ function start() {
   expect(progress.replicaState.awaitsFirstRepair).toBe(true);
   repair('bc');
   expect(progress.replicaState.mayBeStale).toBe(false);
-  return { gate, view, state: progress.replicaState, connect, run, repair, demote };
+  return { gate, record, view, state: progress.replicaState, connect, run, repair, demote };
 }
 
 type Node = ReturnType<typeof start>;
@@ -75,12 +75,12 @@ test.each([
   [3_000, false],
   [7_000, true],
 ])('a member fails after %i ms without a link: its writes were missed: %s', (ms, isMissed) => {
-  const { gate, view, connect, run, repair, demote } = start();
+  const { record, view, connect, run, repair, demote } = start();
   connect('b', false);
   run(ms);
   view.setDown(['b']);
   demote('b');
-  expect(gate.missedSinceMs.has('c')).toBe(isMissed);
+  expect(record.formerMasterMs.has('c')).toBe(isMissed);
   repair('c');
-  expect(gate.missedSinceMs.size).toBe(0);
+  expect(record.formerMasterMs.size).toBe(0);
 });

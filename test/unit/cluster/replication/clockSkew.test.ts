@@ -104,7 +104,7 @@ test.each([
     progress,
     log: { debug: ignore, info: ignore, warn: ignore, error: ignore },
     store: { observeVersion: ignore, highestVersion: 0n },
-    forwarder: () => ({ request }) as Forwarder,
+    forwarder: { request } as Forwarder,
     repairAll: ignore,
     onPoll: ignore,
   });
