@@ -2,7 +2,7 @@
  * Codecs for the fields of `fields.ts`, and ways to combine them, so that a message states its
  * layout once for both directions. Reading throws `FormatError`, and copies all bytes.
  */
-import { FieldReader, FieldWriter, FormatError } from './fields.js';
+import { FieldReader, FieldWriter, FormatError, tryDecode } from './fields.js';
 
 export interface Codec<T> {
   write(to: FieldWriter, value: T): void;
@@ -123,4 +123,9 @@ export function decode<T>(codec: Codec<T>, bytes: Uint8Array): T {
   const value = codec.read(reader);
   reader.end();
   return value;
+}
+
+/** Like `decode`, but returns undefined if the bytes are malformed or absent. */
+export function decodeIfValid<T>(codec: Codec<T>, bytes: Uint8Array | undefined): T | undefined {
+  return bytes && tryDecode(() => decode(codec, bytes));
 }

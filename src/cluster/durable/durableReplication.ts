@@ -11,7 +11,6 @@
 import { backoffMs } from '../../base/backoff.js';
 import { coalesce } from '../../base/coalesce.js';
 import * as field from '../../base/fieldCodec.js';
-import { tryDecode } from '../../base/fields.js';
 import { SLOTS } from '../../base/slot.js';
 import { attempt, runTask } from '../../base/task.js';
 import type { Timer } from '../../base/timers.js';
@@ -624,7 +623,7 @@ export class DurableReplication {
    */
   #mayRestore(id: string, body: Uint8Array): boolean {
     const { topology, own, isSettled } = this.#term;
-    const request = tryDecode(() => field.decode(restorationCodec, body));
+    const request = field.decodeIfValid(restorationCodec, body);
     if (request?.cluster !== topology.cluster || request.version !== topology.version) return false;
     const isSelf = id === this.#deps.view.self;
     if (!isSettled || (!isSelf && request.runId !== this.#forwarder.runOf(id))) return false;

@@ -3,7 +3,6 @@
  * (`messages.ts`), on whichever thread has its link.
  */
 import * as field from '../../base/fieldCodec.js';
-import { tryDecode } from '../../base/fields.js';
 import { invariant } from '../../base/invariant.js';
 import { interrupt, suspend, type Task } from '../../base/task.js';
 import {
@@ -209,7 +208,7 @@ export class ReplicaService implements Service {
    */
   #claim(claim: number, body: Uint8Array, respond: Respond): void {
     const { view, progress, store } = this.#deps;
-    const request = tryDecode(() => field.decode(claimCodec, body));
+    const request = field.decodeIfValid(claimCodec, body);
     if (request === undefined) {
       respond(STATUS.BAD_REQUEST);
       return;

@@ -126,7 +126,7 @@ export class StampExchange {
       this.#deps.rpc.request(id, RPC_TOPICS.durable, request, TIMEOUT_MS, resume),
     );
     if (body === undefined || this.#isStopped) return undefined;
-    const response = tryDecode(() => field.decode(responseCodec, body));
+    const response = field.decodeIfValid(responseCodec, body);
     // An earlier release has no stamps, and responds as to a request for its consent.
     if (response === undefined) return { isOutdated: false };
     const { yours, mine } = response;

@@ -17,7 +17,6 @@
  */
 import { isDeepStrictEqual } from 'node:util';
 import * as field from '../../base/fieldCodec.js';
-import { tryDecode } from '../../base/fields.js';
 import type { Timer } from '../../base/timers.js';
 import { type MasterState, NORMAL_STATE } from '../../topology/masters.js';
 import { membersOf, NO_DIGEST, type Topology } from '../../topology/topology.js';
@@ -44,7 +43,7 @@ export interface MasterHandoverDeps
 }
 
 /** The message that nodes exchange, as both request and response. */
-const statusCodec = field.struct({
+export const handoverStatusCodec = field.struct({
   cluster: field.hex64,
   version: field.count,
   instanceId: field.hex64,
@@ -55,7 +54,7 @@ const statusCodec = field.struct({
   /** The sender's `ReplicaState` flags. */
   state: field.u8,
 });
-export type HandoverStatus = field.ValueOf<typeof statusCodec>;
+type HandoverStatus = field.ValueOf<typeof handoverStatusCodec>;
 
 const FLAG = {
   stopping: 1,
@@ -87,14 +86,6 @@ const POLL_MS = { min: 4, perMember: 2, perAgeMs: 0.25, max: 500 };
  * does not serve yet.
  */
 const SETTLE_TIMEOUT_MS = { silent: 2_000, agreeing: 10_000 };
-
-export function encodeHandoverStatus(status: HandoverStatus): Uint8Array {
-  return field.encode(statusCodec, status);
-}
-
-export function decodeHandoverStatus(body: Uint8Array): HandoverStatus | undefined {
-  return tryDecode(() => field.decode(statusCodec, body));
-}
 
 function movesNoRole(before: MasterState, after: MasterState): boolean {
   const rolesOf = (it: MasterState): unknown => [it.stopping, it.bypassed, it.isSteppingDown];
@@ -297,7 +288,14 @@ export class MasterHandover {
       flags |= FLAG.connected;
     const { instanceId } = view;
     const state = replicaState.flags;
-    return encodeHandoverStatus({ cluster, version, instanceId, timeMs, flags, state });
+    return field.encode(handoverStatusCodec, {
+      cluster,
+      version,
+      instanceId,
+      timeMs,
+      flags,
+      state,
+    });
   }
 
   /**
@@ -306,7 +304,7 @@ export class MasterHandover {
    */
   #receive(id: string, body: Uint8Array | undefined): HandoverStatus | undefined {
     const { view, progress } = this.#deps;
-    const status = body && decodeHandoverStatus(body);
+    const status = field.decodeIfValid(handoverStatusCodec, body);
     if (status === undefined) return undefined;
     progress.peers.setFlags(id, status.state);
     if (view.memberOf(id) !== undefined && !this.#precedesStop(id, status))

@@ -16,7 +16,6 @@
  * edit the same keys (`#isPassive`). Silence proves nothing, since a partition looks like a crash.
  */
 import * as field from '../../base/fieldCodec.js';
-import { tryDecode } from '../../base/fields.js';
 import type { Timer } from '../../base/timers.js';
 import { type ClusterConfig, FAILURE_TIMEOUT_MS } from '../../config/config.js';
 import type { MasterState } from '../../topology/masters.js';
@@ -120,7 +119,7 @@ export class MasterLease {
     this.#deps = deps;
     const { view, rpc } = deps;
     rpc.serve(RPC_TOPICS.lease, (from, body, reply) => {
-      const request = tryDecode(() => field.decode(leaseRequestCodec, body));
+      const request = field.decodeIfValid(leaseRequestCodec, body);
       if (request) reply(field.encode(leaseResponseCodec, this.#grant(from, request)));
     });
     view.onTopology(() => this.renew());
@@ -332,7 +331,7 @@ export class MasterLease {
       this.#pendingRequests.set(id, pending + 1);
       rpc.request(id, RPC_TOPICS.lease, request, LEASE_MS, (body) => {
         this.#pendingRequests.set(id, (this.#pendingRequests.get(id) ?? 1) - 1);
-        const response = body && tryDecode(() => field.decode(leaseResponseCodec, body));
+        const response = field.decodeIfValid(leaseResponseCodec, body);
         if (response && response !== 'noVote') this.#onResponse(round, id, response);
       });
     }

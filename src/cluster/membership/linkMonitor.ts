@@ -14,7 +14,6 @@
  * The same links carry gossip when UDP fails (`dualChannel.ts`).
  */
 import * as field from '../../base/fieldCodec.js';
-import { tryDecode } from '../../base/fields.js';
 import { endpointOf } from '../../base/hosts.js';
 import { invariant } from '../../base/invariant.js';
 import type { Logger } from '../../base/logger.js';
@@ -323,7 +322,7 @@ export class LinkMonitor implements GossipLinks {
 
   #onReport(from: string, body: Uint8Array): void {
     const { view, clock } = this.#deps;
-    const report = tryDecode(() => field.decode(linkReportCodec, body));
+    const report = field.decodeIfValid(linkReportCodec, body);
     if (report === undefined || report.cluster !== view.topology?.cluster) return;
     if (!this.#peers.has(from)) return;
     if (report.isBusy) this.#setBusyTicks(from, BUSY_TICKS);

@@ -16,7 +16,6 @@
 
 import { SUPPORTED_VERSIONS, type VersionRange } from '../../base/clusterVersion.js';
 import * as field from '../../base/fieldCodec.js';
-import { tryDecode } from '../../base/fields.js';
 import type { Logger } from '../../base/logger.js';
 import type { Runtime } from '../../base/runtime.js';
 import type { Timer } from '../../base/timers.js';
@@ -100,7 +99,7 @@ const WARN_EVERY_TICKS = 300;
 const SECOND_CLUSTER_MESSAGE =
   'a second cluster has the same name and key; clients of the two can hold the same lock';
 
-const announcementCodec = field.struct({ cluster: field.hex64, digest: field.hex64 });
+export const announcementCodec = field.struct({ cluster: field.hex64, digest: field.hex64 });
 
 export function encodeAnnouncement(topology: Topology): Uint8Array {
   return field.encode(announcementCodec, { ...topology, digest: topologyDigest(topology) });
@@ -123,11 +122,6 @@ function peersOf(gossip: Gossip): string[] {
   const others = live.filter(({ id }) => id !== gossip.self.id);
   const seeds = gossip.seeds().filter(({ self }) => !self);
   return [...others.map(({ id }) => id), ...seeds.map(({ address }) => `@${address}`)];
-}
-
-/** Returns undefined for malformed input. */
-export function decodeAnnouncement(bytes: Uint8Array) {
-  return tryDecode(() => field.decode(announcementCodec, bytes));
 }
 
 /** A running metadata service and its reconcile loop. */
@@ -213,13 +207,13 @@ export class Controller {
   #watchGossip(): void {
     const { gossip } = this.#deps;
     gossip.onAppState(RPC_TOPICS.metadata, (version, bytes, from) => {
-      const announcement = decodeAnnouncement(bytes);
+      const announcement = field.decodeIfValid(announcementCodec, bytes);
       if (announcement === undefined) return;
       this.#gate.onAnnouncement(from);
       this.metadata.onAnnouncement(announcement.cluster, version, announcement.digest, from);
     });
     gossip.onRivalState(RPC_TOPICS.metadata, (version, bytes, from) => {
-      const rival = decodeAnnouncement(bytes);
+      const rival = field.decodeIfValid(announcementCodec, bytes);
       if (rival) this.metadata.onAnnouncement(rival.cluster, version, rival.digest, from);
     });
     gossip.onChange((member, before) => {

@@ -14,8 +14,9 @@
  * the data it kept, a restarted previous owner is streamed from again, and a new controller repeats
  * the polling.
  */
+
 import { ConditionalTimer } from '../../base/conditionalTimer.js';
-import { FieldReader, FieldWriter, tryDecode } from '../../base/fields.js';
+import * as field from '../../base/fieldCodec.js';
 import { invariant } from '../../base/invariant.js';
 import { sumOf } from '../../base/sum.js';
 import { attempt, runTask, type Task } from '../../base/task.js';
@@ -83,34 +84,28 @@ export interface MigrationReport extends MigrationProgress {
   readonly recovering: boolean;
 }
 
+const wireReport = field.struct({
+  bootId: field.hex64,
+  cluster: field.hex64,
+  version: field.count,
+  flags: field.u8,
+  total: field.count,
+  done: field.count,
+  stuck: field.count,
+  bytes: field.count,
+  items: field.count,
+});
+
 export function encodeReport(report: MigrationReport): Uint8Array {
-  const writer = new FieldWriter();
-  writer.hex64(report.bootId);
-  writer.hex64(report.cluster);
-  writer.count(report.version);
-  writer.u8((report.complete ? COMPLETE : 0) | (report.recovering ? RECOVERING : 0));
-  const { total, done, stuck, bytes, items } = report;
-  for (const count of [total, done, stuck, bytes, items]) writer.count(count);
-  return writer.toBytes();
+  const flags = (report.complete ? COMPLETE : 0) | (report.recovering ? RECOVERING : 0);
+  return field.encode(wireReport, { ...report, flags });
 }
 
 export function decodeReport(body: Uint8Array): MigrationReport | undefined {
-  return tryDecode(() => {
-    const reader = new FieldReader(body);
-    const bootId = reader.hex64();
-    const cluster = reader.hex64();
-    const version = reader.count();
-    const flags = reader.u8();
-    const complete = (flags & COMPLETE) !== 0;
-    const recovering = (flags & RECOVERING) !== 0;
-    const total = reader.count();
-    const done = reader.count();
-    const stuck = reader.count();
-    const bytes = reader.count();
-    const items = reader.count();
-    reader.end();
-    return { bootId, cluster, version, complete, recovering, total, done, stuck, bytes, items };
-  });
+  const decoded = field.decodeIfValid(wireReport, body);
+  if (decoded === undefined) return undefined;
+  const { flags, ...report } = decoded;
+  return { ...report, complete: (flags & COMPLETE) !== 0, recovering: (flags & RECOVERING) !== 0 };
 }
 
 /** Runs one node's part of a migration. */

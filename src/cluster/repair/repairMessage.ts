@@ -4,7 +4,6 @@
  * values do not travel here, but in walks on the peer link.
  */
 import * as field from '../../base/fieldCodec.js';
-import { tryDecode } from '../../base/fields.js';
 import { SLOTS } from '../../base/slot.js';
 import { GROUP_WORDS, GROUPS } from './hashTree.js';
 
@@ -125,7 +124,7 @@ export function encodeRepairRequest(request: RepairRequest): Uint8Array {
 
 /** Returns undefined if the request is malformed. */
 export function decodeRepairRequest(bytes: Uint8Array): RepairRequest | undefined {
-  return tryDecode(() => field.decode(requestCodec, bytes));
+  return field.decodeIfValid(requestCodec, bytes);
 }
 
 export function encodeRepairResponse<Kind extends RepairKind>(
@@ -140,5 +139,5 @@ export function decodeRepairResponse<Kind extends RepairKind>(
   kind: Kind,
   bytes: Uint8Array,
 ): RepairResponse<Kind> | undefined {
-  return tryDecode(() => field.decode(responseCodec(kind), bytes));
+  return field.decodeIfValid(responseCodec(kind), bytes);
 }

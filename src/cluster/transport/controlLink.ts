@@ -11,7 +11,6 @@
  * node passes it on if the key is not its own name, so gossip gets around any single broken link.
  */
 import * as field from '../../base/fieldCodec.js';
-import { tryDecode } from '../../base/fields.js';
 import type { Service } from '../../pipeline/stages/services.js';
 import { copyBytes } from '../../protocol/bytes.js';
 import { requestFrame } from '../../protocol/request.js';
@@ -63,7 +62,7 @@ export function controlService(deliver: (datagram: LinkDatagram) => void): Servi
         void session.send(responseMessage({ id, opcode, status, body }));
       if (!session.isPeer) return respond(STATUS.FORBIDDEN, '');
       if (keyAt === valueAt) return respond(STATUS.OK, frame.subarray(valueAt, end));
-      const fields = tryDecode(() => field.decode(valueCodec, copyBytes(frame, valueAt, end)));
+      const fields = field.decodeIfValid(valueCodec, copyBytes(frame, valueAt, end));
       if (fields !== undefined) deliver({ ...fields, to: readText(frame, keyAt, valueAt) });
     },
   };

@@ -10,7 +10,6 @@
 import { asBuffer } from '../../base/asBuffer.js';
 import type { Clock } from '../../base/clock.js';
 import * as field from '../../base/fieldCodec.js';
-import { tryDecode } from '../../base/fields.js';
 import { Fifo } from '../../base/fifo.js';
 import { ignore } from '../../base/ignore.js';
 import { RPC_TOPICS, type Rpc } from '../../cluster/transport/rpc.js';
@@ -164,7 +163,7 @@ export class ExpiryOwnership {
     this.#rpc = rpc;
     rpc.serve(RPC_TOPICS.expiries, (from, body, reply) => {
       const { view, clock } = this.#deps;
-      const report = tryDecode(() => field.decode(expiryReportCodec, body));
+      const report = field.decodeIfValid(expiryReportCodec, body);
       reply(new Uint8Array(0));
       if (report === undefined || !(this.#peers.has(from) || view.memberOf(from))) return;
       const account = this.#peers.get(from) ?? new Account();

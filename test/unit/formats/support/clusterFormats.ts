@@ -8,10 +8,7 @@ import {
   restorationCodec,
 } from '../../../../src/cluster/durable/messages.js';
 import { createEntry } from '../../../../src/cluster/durable/partitionLogs.js';
-import {
-  decodeHandoverStatus,
-  encodeHandoverStatus,
-} from '../../../../src/cluster/masters/masterHandover.js';
+import { handoverStatusCodec } from '../../../../src/cluster/masters/masterHandover.js';
 import {
   leaseRequestCodec,
   leaseResponseCodec,
@@ -19,7 +16,7 @@ import {
 import { linkReportCodec } from '../../../../src/cluster/membership/linkMonitor.js';
 import { decodeStatus, encodeStatus } from '../../../../src/cluster/metadata/bootstrapStatus.js';
 import {
-  decodeAnnouncement,
+  announcementCodec,
   encodeAnnouncement,
 } from '../../../../src/cluster/metadata/controller.js';
 import * as metadata from '../../../../src/cluster/metadata/message.js';
@@ -129,7 +126,7 @@ export const CLUSTER_FORMATS: readonly Format[] = [
       }),
       'its announcement by gossip': {
         write: () => encodeAnnouncement(TOPOLOGY),
-        read: decodeAnnouncement,
+        read: (bytes) => decode(announcementCodec, bytes),
         meaning: { cluster: CLUSTER, digest: topologyDigest(TOPOLOGY) },
       },
     },
@@ -175,7 +172,7 @@ export const CLUSTER_FORMATS: readonly Format[] = [
         'a complete migration': { ...PROGRESS, complete: true, recovering: false },
         'a recovering node': { ...PROGRESS, complete: false, recovering: true },
       }),
-      'hand-over status': sample(encodeHandoverStatus, decodeHandoverStatus, {
+      'hand-over status': codecSample(handoverStatusCodec, {
         cluster: CLUSTER,
         version: 7,
         instanceId: BOOT_A,
