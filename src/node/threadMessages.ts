@@ -105,27 +105,16 @@ export type ToIoThread =
 
 /** Captures the main thread's view for an I/O thread. */
 export function createViewUpdate(view: ClusterView, withTopology: boolean): ViewUpdate {
-  const {
-    self,
-    instanceId,
-    down,
-    respPorts,
-    masterState,
-    generation,
-    hasConfirmedRoles,
-    isSettled,
-  } = view;
-  const topology = withTopology && view.topology ? encodeTopology(view.topology) : undefined;
   return {
-    self,
-    instanceId,
-    topology,
-    down,
-    respPorts,
-    masterState,
-    generation,
-    hasConfirmedRoles,
-    isSettled,
+    self: view.self,
+    instanceId: view.instanceId,
+    topology: withTopology && view.topology ? encodeTopology(view.topology) : undefined,
+    down: view.down,
+    respPorts: view.respPorts,
+    masterState: view.masterState,
+    generation: view.generation,
+    hasConfirmedRoles: view.hasConfirmedRoles,
+    isSettled: view.isSettled,
   };
 }
 

@@ -6,9 +6,11 @@
  * cached. The cache needs no invalidation: `rolesOf` checks an identity against the current policy.
  * Wrong passwords are cached too, until the policy changes: no back-off limits their repetition.
  */
+
 import { createHmac } from 'node:crypto';
 import type { Clock } from '../base/clock.js';
 import { messageOf } from '../base/errors.js';
+import { setLatest } from '../base/setLatest.js';
 import { parsePasswordToken } from '../protocol/hello.js';
 import { hashApiKey, NO_PASSWORD, verifyPassword } from './credentialHashing.js';
 import { JwtVerifier } from './jwt.js';
@@ -175,20 +177,14 @@ export class Authenticator {
       .catch((error): Verification => ({ reason: messageOf(error), isTemporary: true }))
       .then((verification) => {
         pending.delete(key);
-        if ('method' in verification) remember(this.#cache, key, verification);
+        if ('method' in verification) setLatest(this.#cache, key, verification, MAX_CACHED);
         else if (kind === 'password' && !verification.isTemporary)
-          remember(wrongPasswords, key, verification);
+          setLatest(wrongPasswords, key, verification, MAX_CACHED);
         return verification;
       });
     pending.set(key, result);
     return result;
   }
-}
-
-function remember<Value>(cache: Map<string, Value>, key: string, value: Value): void {
-  cache.delete(key);
-  cache.set(key, value);
-  if (cache.size > MAX_CACHED) cache.delete(cache.keys().next().value ?? '');
 }
 
 async function verifyJwt(verifier: JwtVerifier, token: string): Promise<Verification> {

@@ -7,7 +7,9 @@
  * The estimate is a median over several members. One slow member must not delay its own failover,
  * and a dead one does not respond at all.
  */
+
 import type { Clock } from '../../base/clock.js';
+import { setLatest } from '../../base/setLatest.js';
 
 /** Up to this round trip, the default timeouts apply. */
 const NORMAL_RTT_MS = 60;
@@ -58,16 +60,4 @@ export class Overload {
     const factor = Math.min(FACTOR_MAX, GROWTH_MAX * this.factor, delayMs / NORMAL_RTT_MS);
     if (factor > this.factor) this.#peak = { factor, atMs: this.#clock.monotonicMs() };
   }
-}
-
-/** Sets an entry as the newest, and drops the oldest beyond `sizeMax`. */
-function setLatest<Key, Value>(
-  map: Map<Key, Value>,
-  key: Key,
-  value: Value,
-  sizeMax: number,
-): void {
-  map.delete(key);
-  map.set(key, value);
-  if (map.size > sizeMax) map.delete(map.keys().next().value as Key);
 }

@@ -17,6 +17,7 @@
 
 import { alignedDelayMs } from '../../base/alignedTimers.js';
 import type { Runtime } from '../../base/runtime.js';
+import { setLatest } from '../../base/setLatest.js';
 import type { Timer } from '../../base/timers.js';
 import { RPC_BODY_MAX, type Rpc, type RpcCallback, type RpcHandler } from '../transport/rpc.js';
 import type { DualChannel } from './dualChannel.js';
@@ -205,10 +206,7 @@ export class UdpRpc implements Rpc {
     this.#inbound.get(key)?.response?.stop();
     this.#inbound.delete(key);
     const floor = Math.max(call, this.#floors.get(bootId) ?? 0);
-    this.#floors.delete(bootId);
-    this.#floors.set(bootId, floor);
-    const [oldest] = this.#floors.keys();
-    if (this.#floors.size > FLOORS_MAX && oldest !== undefined) this.#floors.delete(oldest);
+    setLatest(this.#floors, bootId, floor, FLOORS_MAX);
   }
 
   #respond(

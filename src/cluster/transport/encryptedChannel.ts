@@ -30,10 +30,12 @@
  * The nonce is the 48-bit counter. It never repeats under a sender's key, which is derived anew for
  * each boot (`GossipKeyring`).
  */
+
 import { createCipheriv, createDecipheriv, type KeyObject } from 'node:crypto';
 import { asBuffer } from '../../base/asBuffer.js';
 import { backoffMs } from '../../base/backoff.js';
 import type { Runtime } from '../../base/runtime.js';
+import { setLatest } from '../../base/setLatest.js';
 import { type BodyHandler, type Channel, ChannelStats, type Datagrams } from './channel.js';
 import { COOKIE_BYTES, Cookies } from './cookies.js';
 import {
@@ -132,11 +134,8 @@ export class EncryptedChannel implements Channel {
       lateProofs: 0,
       bodies: [],
     };
-    this.#waiting.delete(endpoint);
-    this.#waiting.set(endpoint, waiting);
     // Refusing the newest instead would let silent endpoints block handshakes with live ones.
-    const [oldest = endpoint] = this.#waiting.keys();
-    if (this.#waiting.size > WAITING_MAX) this.#waiting.delete(oldest);
+    setLatest(this.#waiting, endpoint, waiting, WAITING_MAX);
     waiting.bodies = waiting.bodies.filter(({ sinceMs }) => nowMs - sinceMs < WAIT_MS);
     if (waiting.bodies.length >= WAITING_BODIES_MAX) waiting.bodies.shift();
     waiting.bodies.push({ body: Uint8Array.from(body), sinceMs: nowMs });
