@@ -13,11 +13,10 @@ import { STATUS } from '../../protocol/status.js';
 import { OP_CLEAR, OP_CLOCK, RESPONSE_VERSION } from '../../protocol/wire.js';
 import type { Store } from '../../store/store.js';
 import { clockResponse, firstVersionAfter, isFutureWrite } from '../replication/clockMonitor.js';
-import type { NodeContext } from '../replication/nodeContext.js';
+import type { RequestContext } from './requestContext.js';
 
-export interface ClockChecksDeps extends Pick<NodeContext, 'clock' | 'progress'> {
+export interface ClockChecksDeps extends Pick<RequestContext, 'clock' | 'progress' | 'deliver'> {
   readonly store: Pick<Store, 'highestVersion'>;
-  readonly deliver: (session: Session, responses: Uint8Array) => void;
 }
 
 /** Returns true if it has responded to the request. */

@@ -16,7 +16,6 @@
  * A clear of a durable database ends after step 1 unless its masters and quorums have responded.
  */
 import { firstVersionAt, versionTimeMs } from '../../base/versionTime.js';
-import type { Pipeline } from '../../pipeline/pipeline.js';
 import type { FrameCallback } from '../../pipeline/sessions/localClient.js';
 import { MemoryReservation } from '../../pipeline/sessions/memoryBudget.js';
 import type { Session } from '../../pipeline/sessions/session.js';
@@ -30,17 +29,11 @@ import type { Member } from '../../topology/topology.js';
 import { CLOCK_REQUEST } from '../replication/clockMonitor.js';
 import { decodeU64, isMerged, replicatedClearRequest } from '../replication/replicaRequests.js';
 import { DEFAULT_TIMEOUT_MS } from './keyRequest.js';
-import type { ReplicaAccess } from './quorum/quorumRead.js';
+import type { RequestContext } from './requestContext.js';
 import { mayClear } from './routing/durableRouting.js';
 
-export interface CoordinatedClearDeps extends ReplicaAccess {
-  /** The limit on one session's waiting request bytes. */
-  readonly maxWaitingBytes: number;
-  readonly deliver: (session: Session, responses: Uint8Array) => void;
-  /** Calls back once the session's submitted frames have been executed, or at the deadline. */
-  readonly whenExecuted: (session: Session, deadlineMs: number, callback: () => void) => void;
+export interface CoordinatedClearDeps extends RequestContext {
   readonly store: Pick<Store, 'clearVersions' | 'observeVersion'>;
-  readonly callLocalFrame: Pipeline['callLocalFrame'];
   /** Whether some of a session's requests for keys wait for other nodes. */
   readonly holdsKeys: (session: Session) => boolean;
   /** The session's clear has been responded to. */

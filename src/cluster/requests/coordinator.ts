@@ -21,7 +21,6 @@
 
 import { copyInto } from '../../base/byteRanges.js';
 import type { Timer } from '../../base/timers.js';
-import type { Pipeline } from '../../pipeline/pipeline.js';
 import type { Router } from '../../pipeline/router.js';
 import { FrameQueue } from '../../pipeline/sessions/frameQueue.js';
 import type { Session } from '../../pipeline/sessions/session.js';
@@ -82,7 +81,6 @@ export interface CoordinatorDeps
     CoordinatedClearDeps['store'] &
     Pick<Store, 'isRejectingWrites' | 'durableDatabases'>;
   readonly durableAcks: Pick<DurableAcks, 'merge'>;
-  readonly callLocalFrame: Pipeline['callLocalFrame'];
   /** The level of the requests that name none, which can change at any time. */
   readonly defaultLevel: () => ConsistencyLevel;
   /** Samples client requests for load-based range splitting. */

@@ -15,7 +15,6 @@
 
 import { invariant } from '../../base/invariant.js';
 import type { Timer } from '../../base/timers.js';
-import type { Pipeline } from '../../pipeline/pipeline.js';
 import { MemoryReservation } from '../../pipeline/sessions/memoryBudget.js';
 import type { Session } from '../../pipeline/sessions/session.js';
 import { responseWithId } from '../../pipeline/stages/responses.js';
@@ -38,15 +37,15 @@ import { latestTimeMs, type ReadYourWrites, skewDelayMs } from './delivery/readY
 import { Forwarding, HEDGE_MS } from './forwarding/forwarding.js';
 import { type KeyClaim, KeyOrder } from './keyOrder.js';
 import { frameOf, type KeyRequest } from './keyRequest.js';
-import type { PeerHealth } from './peerHealth.js';
-import { canReach } from './peerHealth.js';
+import { canReach, type PeerHealth } from './peerHealth.js';
 import { AckConditions } from './quorum/ackConditions.js';
 import { OwnerSets } from './quorum/ownerSets.js';
-import { PeekBatcher, type PeekBatcherDeps } from './quorum/peekBatch.js';
+import { PeekBatcher } from './quorum/peekBatch.js';
 import { type QuorumReadRequest, readFromOwners } from './quorum/quorumRead.js';
 import { ReadComparison } from './quorum/readBatch.js';
 import { VersionCheck } from './quorum/versionCheck.js';
 import type { AckCondition, WriteAcks } from './quorum/writeAcks.js';
+import type { RequestContext } from './requestContext.js';
 import {
   awaitsDemotion,
   countedOwners,
@@ -54,27 +53,20 @@ import {
   lacksMaster,
   needsNewOwners,
   type Route,
+  type RouteDeps,
   readingOwner,
 } from './routing/cacheRouting.js';
-import { ownerForEvictedRead, type ReadDeps } from './routing/evictedRead.js';
+import { ownerForEvictedRead } from './routing/evictedRead.js';
 import type { FailoverRouting } from './routing/failoverRouting.js';
 import { detectTimeJumps } from './routing/fastPath.js';
-import { type RouteDeps, route } from './routing/route.js';
+import { route } from './routing/route.js';
 
-export interface DispatcherDeps extends ReadDeps, Pick<PeekBatcherDeps, 'callLocalFrame'> {
-  /** The limit on one session's waiting request bytes. */
-  readonly maxWaitingBytes: number;
+export interface DispatcherDeps extends RequestContext {
   readonly acks: Pick<WriteAcks, 'expect' | 'cancel' | 'whenAcknowledged'>;
   readonly readYourWrites: ReadYourWrites;
   readonly delivery: Delivery;
-  readonly calls: Pipeline['calls'];
   readonly health: PeerHealth;
   readonly failover: FailoverRouting;
-  /** Executes a frame on this node, bypassing the request stages. */
-  readonly submit: (session: Session, frame: Uint8Array) => void;
-  /** Calls back once the session's submitted frames have been executed, or at the deadline. */
-  readonly whenExecuted: (session: Session, deadlineMs: number, callback: () => void) => void;
-  readonly deliver: (session: Session, responses: Uint8Array) => void;
   /** The last of a session's requests that held a key has finished. */
   readonly onSessionIdle: (session: Session) => void;
 }

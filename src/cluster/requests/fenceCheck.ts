@@ -10,15 +10,8 @@ import { RequestReader } from '../../protocol/requestReader.js';
 import { responseMessage } from '../../protocol/response.js';
 import { STATUS } from '../../protocol/status.js';
 import { OP_FENCE, REQUEST_OPCODE_AT } from '../../protocol/wire.js';
-import type { ClusterView } from '../../topology/view.js';
 import { decodeFence } from '../replication/epochFence.js';
-import type { ReplicationProgress } from '../shared/replicationProgress.js';
-
-export interface FenceCheckDeps {
-  readonly view: ClusterView;
-  readonly progress: Pick<ReplicationProgress, 'wakeups'>;
-  readonly deliver: (session: Session, responses: Uint8Array) => void;
-}
+import type { RequestContext } from './requestContext.js';
 
 export function isFenced(frame: Uint8Array): boolean {
   return frame[REQUEST_OPCODE_AT] === OP_FENCE;
@@ -26,7 +19,7 @@ export function isFenced(frame: Uint8Array): boolean {
 
 /** Takes a peer's fenced frame and returns the requests to execute, if any. */
 export function checkFence(
-  { view, progress, deliver }: FenceCheckDeps,
+  { view, progress, deliver }: Pick<RequestContext, 'view' | 'progress' | 'deliver'>,
   session: Session,
   frame: Uint8Array,
 ): Uint8Array | undefined {

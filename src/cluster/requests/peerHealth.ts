@@ -22,6 +22,7 @@ import type { Member } from '../../topology/topology.js';
 import type { NodeContext } from '../replication/nodeContext.js';
 import type { Forwarder } from '../transport/forwarder.js';
 import { indirectRequest } from './forwarding/peerRequests.js';
+import type { ReplicaAccess } from './requestContext.js';
 
 /**
  * - `indirect`: its requests go through another member.
@@ -34,8 +35,7 @@ interface Links<Test extends keyof Forwarder> extends Pick<NodeContext, 'view'> 
   readonly forwarder: Pick<Forwarder, Test>;
 }
 
-export interface PeerHealthDeps extends Pick<NodeContext, 'view' | 'progress' | 'clock'> {
-  readonly forwarder: Forwarder;
+export interface PeerHealthDeps extends ReplicaAccess {
   readonly delivery: {
     confirm(question: { writer: string; holder: string }, done: (verdict: string) => void): void;
   };

@@ -4,19 +4,13 @@
  */
 import type { Session } from '../../pipeline/sessions/session.js';
 import { OP_SCAN } from '../../protocol/wire.js';
-import type { ClusterView } from '../../topology/view.js';
-import { missingWritesReason, type ReplicaStates } from '../replication/completeness.js';
+import { missingWritesReason } from '../replication/completeness.js';
 import { rejectUnavailable } from './coordinator.js';
-
-export interface ScanCheckDeps {
-  readonly view: ClusterView;
-  readonly progress: ReplicaStates;
-  readonly deliver: (session: Session, responses: Uint8Array) => void;
-}
+import type { RequestContext } from './requestContext.js';
 
 /** Returns the requests of the frame that were not rejected, if any. */
 export function rejectIncompleteScans(
-  { view, progress, deliver }: ScanCheckDeps,
+  { view, progress, deliver }: Pick<RequestContext, 'view' | 'progress' | 'deliver'>,
   session: Session,
   frame: Uint8Array,
 ): Uint8Array | undefined {

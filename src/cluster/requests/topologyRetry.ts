@@ -3,13 +3,11 @@
  * that topology too, or until the operation's deadline.
  */
 import type { Unsubscribe } from '../../topology/view.js';
-import type { NodeContext } from '../replication/nodeContext.js';
-
-export type TopologyRetryDeps = Pick<NodeContext, 'clock' | 'timers' | 'view'>;
+import type { ReplicaAccess } from './requestContext.js';
 
 /** Tracks one attempt. */
 export class TopologyRetry<T> {
-  readonly #deps: TopologyRetryDeps;
+  readonly #deps: ReplicaAccess;
   readonly #deadlineMs: number;
   readonly #done: (result: T | undefined) => void;
   readonly #topologyVersion: number | undefined;
@@ -20,7 +18,7 @@ export class TopologyRetry<T> {
    * `deadlineMs` is on the monotonic clock. `done` is called once: with the attempt's result, or
    * with `undefined` if it should be retried.
    */
-  constructor(deps: TopologyRetryDeps, deadlineMs: number, done: (result: T | undefined) => void) {
+  constructor(deps: ReplicaAccess, deadlineMs: number, done: (result: T | undefined) => void) {
     this.#deps = deps;
     this.#deadlineMs = deadlineMs;
     this.#done = done;

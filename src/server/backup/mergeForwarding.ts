@@ -10,7 +10,7 @@ import { versionTimeMs } from '../../base/versionTime.js';
 import { fenceOf } from '../../cluster/replication/epochFence.js';
 import { TOMBSTONE_GRACE_MS } from '../../cluster/replication/replicatedWrite.js';
 import { canReach } from '../../cluster/requests/peerHealth.js';
-import type { ReplicaAccess } from '../../cluster/requests/quorum/quorumRead.js';
+import type { ReplicaAccess } from '../../cluster/requests/requestContext.js';
 import type { Forwarder } from '../../cluster/transport/forwarder.js';
 import type { RecordCursor } from '../../persistence/format/record.js';
 import { RequestReader } from '../../protocol/requestReader.js';

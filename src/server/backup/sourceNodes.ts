@@ -16,7 +16,7 @@ import {
   quorumPeekRequest,
   type ReplicaResponse,
 } from '../../cluster/replication/replicaRequests.js';
-import type { ReplicaAccess } from '../../cluster/requests/quorum/quorumRead.js';
+import type { ReplicaAccess } from '../../cluster/requests/requestContext.js';
 import type { Forwarder } from '../../cluster/transport/forwarder.js';
 import type { ResponseCallback } from '../../pipeline/sessions/localClient.js';
 import {

@@ -32,19 +32,17 @@ import { SessionToken, type Watermark } from '../../../protocol/sessionToken.js'
 import { STATUS } from '../../../protocol/status.js';
 import { OP_SESSION, RESPONSE_HAS_VALUE } from '../../../protocol/wire.js';
 import type { Member } from '../../../topology/topology.js';
-import { decodeWatermarkResponse } from '../../replication/watermarkCheck.js';
 import type { ReplicationProgress } from '../../shared/replicationProgress.js';
 import { sendWithFailover } from '../forwarding/hedgedRequest.js';
 import { canReach } from '../peerHealth.js';
-import type { ReplicaAccess } from '../quorum/quorumRead.js';
+import type { RequestContext } from '../requestContext.js';
 import { askAll, type Delivery, ROUND_WAIT_MS } from './delivery.js';
 
-export interface ReadYourWritesDeps extends Omit<ReplicaAccess, 'callLocal'> {
+export interface ReadYourWritesDeps
+  extends Pick<RequestContext, 'view' | 'progress' | 'timers' | 'forwarder' | 'maxWaitingBytes'> {
   readonly delivery: Delivery;
   /** Routes a frame that was held. */
   readonly resume: (session: Session, frame: Uint8Array) => void;
-  /** The limit on one session's held frame bytes. */
-  readonly maxWaitingBytes: number;
 }
 
 /** The nodes that a read must include, besides the owner that serves it. */
@@ -197,19 +195,5 @@ export class ReadYourWrites {
     tokenState.waiting = undefined;
     tokenState.unmet = this.#unmetOf(tokenState);
     for (const { bytes } of frames) if (session.isOpen) this.#deps.resume(session, bytes);
-  }
-
-  /**
-   * Fetches the watermark that covers a member's latest writes; `undefined` on failure. A failure
-   * fails the forwarded write, so the member has until that write's monotonic `deadlineMs`.
-   */
-  fetchWatermark(
-    member: Member,
-    deadlineMs: number,
-    done: (watermark: Watermark | undefined) => void,
-  ): void {
-    this.#deps.delivery.sendCheck(member, undefined, deadlineMs, (response) =>
-      done(response && decodeWatermarkResponse(response)?.current),
-    );
   }
 }

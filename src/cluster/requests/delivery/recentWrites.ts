@@ -8,7 +8,6 @@
  */
 import { routingSlotOf } from '../../../base/slot.js';
 import type { Timer } from '../../../base/timers.js';
-import type { Pipeline } from '../../../pipeline/pipeline.js';
 import { u16At, u32At } from '../../../protocol/bytes.js';
 import { isCall, isCallPart } from '../../../protocol/commands.js';
 import { firstRequest, valueOffsetOf } from '../../../protocol/requestReader.js';
@@ -22,11 +21,10 @@ import type { Member } from '../../../topology/topology.js';
 import { isAfter } from '../../shared/forwardedWrites.js';
 import { hashKey } from '../keyOrder.js';
 import { isResponsive } from '../peerHealth.js';
-import type { ReplicaAccess } from '../quorum/quorumRead.js';
+import type { RequestContext } from '../requestContext.js';
 import { ALL_REPLICAS, type Delivery } from './delivery.js';
 
-export interface RecentWritesDeps extends Omit<ReplicaAccess, 'callLocal'> {
-  readonly calls: Pick<Pipeline['calls'], 'keysOf' | 'hasOnlyKey'>;
+export interface RecentWritesDeps extends RequestContext {
   readonly delivery: Pick<Delivery, 'confirm'>;
 }
 

@@ -22,27 +22,22 @@ import { FIRST_ERROR, STATUS } from '../../../protocol/status.js';
 import type { Member } from '../../../topology/topology.js';
 import { CLOCK_REQUEST } from '../../replication/clockMonitor.js';
 import { decodeReplicaResponse, peekRequest } from '../../replication/replicaRequests.js';
+import { decodeWatermarkResponse } from '../../replication/watermarkCheck.js';
 import type { PendingRequest } from '../../transport/forwarder.js';
 import type { Delivery } from '../delivery/delivery.js';
-import { latestTimeMs, type ReadYourWrites, skewDelayMs } from '../delivery/readYourWrites.js';
+import { latestTimeMs, skewDelayMs } from '../delivery/readYourWrites.js';
 import type { KeyRequest } from '../keyRequest.js';
 import { canReach, type PeerHealth } from '../peerHealth.js';
 import { mayUseElements, sendTo, syncKey } from '../quorum/keySync.js';
-import type { ReplicaAccess } from '../quorum/quorumRead.js';
+import type { RequestContext } from '../requestContext.js';
 import type { FailoverRouting, Targets } from '../routing/failoverRouting.js';
 import { sendWithFailover } from './hedgedRequest.js';
 import { forwardRequest } from './indirect.js';
-import {
-  hasUnknownOutcome,
-  isNotServing,
-  isRefusal,
-  type LostResponseDeps,
-} from './lostResponse.js';
+import { hasUnknownOutcome, isNotServing, isRefusal } from './lostResponse.js';
 
 /** Exactly one of the four callbacks is called for each request. */
-export interface ForwardingDeps extends ReplicaAccess, LostResponseDeps {
-  readonly readYourWrites: Pick<ReadYourWrites, 'fetchWatermark'>;
-  readonly delivery: Pick<Delivery, 'confirm'>;
+export interface ForwardingDeps extends RequestContext {
+  readonly delivery: Pick<Delivery, 'confirm' | 'sendCheck'>;
   readonly health: Pick<PeerHealth, 'maySendTo'>;
   readonly failover: FailoverRouting;
   readonly respond: (request: KeyRequest, response: Uint8Array) => void;
@@ -249,13 +244,15 @@ export class Forwarding {
 
   /** With a token, fetches the watermark of the write before responding. */
   #recordWatermark(request: KeyRequest, target: Member, response: Uint8Array): void {
-    const { readYourWrites, respond, reject } = this.#deps;
+    const { delivery, respond, reject } = this.#deps;
     const { tokenState } = request.session;
     if (tokenState === undefined) {
       respond(request, response);
       return;
     }
-    readYourWrites.fetchWatermark(target, request.deadlineMs, (watermark) => {
+    // A failure fails the write, so the target has until that write's deadline.
+    delivery.sendCheck(target, undefined, request.deadlineMs, (checked) => {
+      const watermark = checked && decodeWatermarkResponse(checked)?.current;
       if (watermark === undefined) reject(request, STATUS.OUTCOME_UNKNOWN);
       else {
         tokenState.unsent.record(watermark);

@@ -12,8 +12,8 @@ import type { Member } from '../../../topology/topology.js';
 import type { PendingRequest } from '../../transport/forwarder.js';
 import { DEFAULT_TIMEOUT_MS } from '../keyRequest.js';
 import { canReach, intermediaryFor, isGone, isResponsive } from '../peerHealth.js';
-import type { ReplicaAccess } from '../quorum/quorumRead.js';
-import { hasUnknownOutcome, type LostResponseDeps } from './lostResponse.js';
+import type { ReplicaAccess, RequestContext } from '../requestContext.js';
+import { hasUnknownOutcome } from './lostResponse.js';
 import { indirectRequest, prefixFor } from './peerRequests.js';
 
 type Deps = Pick<ReplicaAccess, 'view' | 'forwarder' | 'clock'>;
@@ -36,8 +36,7 @@ export function forwardRequest(
  * that has not run gets NO_MASTER if this node cannot connect either, and else NOT_MASTER.
  */
 export function handleIndirect(
-  deps: Deps &
-    LostResponseDeps & { readonly deliver: (session: Session, responses: Uint8Array) => void },
+  deps: RequestContext,
   session: Session,
   reader: RequestReader,
   routesToMaster: boolean,

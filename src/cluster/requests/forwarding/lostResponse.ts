@@ -1,17 +1,12 @@
-/** Decides whether a request that was sent to a peer, and has no result, may be sent again. */
-import type { Pipeline } from '../../../pipeline/pipeline.js';
 import { STATUS } from '../../../protocol/status.js';
-
-export interface LostResponseDeps {
-  readonly calls: Pick<Pipeline['calls'], 'isRepeatable'>;
-}
+import type { RequestContext } from '../requestContext.js';
 
 /**
  * Whether a request without a response must fail with OUTCOME_UNKNOWN. A write that has left this
  * node may have run, and other clients may have replaced it since, so it is never sent again.
  */
 export function hasUnknownOutcome(
-  { calls }: LostResponseDeps,
+  { calls }: RequestContext,
   request: Uint8Array,
   isUnsent = false,
 ): boolean {

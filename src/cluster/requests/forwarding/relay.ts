@@ -14,7 +14,6 @@
 import { ignore } from '../../../base/ignore.js';
 import { invariant } from '../../../base/invariant.js';
 import { routingSlotOf } from '../../../base/slot.js';
-import type { Pipeline } from '../../../pipeline/pipeline.js';
 import { releaseWaiting, reserveWaiting } from '../../../pipeline/sessions/memoryBudget.js';
 import type { Session } from '../../../pipeline/sessions/session.js';
 import { u32At } from '../../../protocol/bytes.js';
@@ -35,14 +34,14 @@ import {
 } from '../../../protocol/wire.js';
 import { MIN_SPARE_BYTES, spareWriters } from '../../../sockets/spareWriters.js';
 import type { Member } from '../../../topology/topology.js';
-import type { NodeContext } from '../../replication/nodeContext.js';
-import type { Forwarder, PendingRequest } from '../../transport/forwarder.js';
+import type { PendingRequest } from '../../transport/forwarder.js';
 import type { RequestBatch } from '../../transport/pendingBatch.js';
 import type { RecentWrites } from '../delivery/recentWrites.js';
 import type { Dispatcher } from '../dispatcher.js';
 import { DEFAULT_TIMEOUT_MS, FrameCopier, KeyRequest, orderHashOf } from '../keyRequest.js';
 import type { PeerHealth } from '../peerHealth.js';
 import type { WriteAcks } from '../quorum/writeAcks.js';
+import type { RequestContext } from '../requestContext.js';
 import type { FailoverRouting } from '../routing/failoverRouting.js';
 import type { LocalReads } from '../routing/localReads.js';
 import { RouteTable } from '../routing/routeTable.js';
@@ -51,16 +50,11 @@ import { hasUnknownOutcome, isRefusal } from './lostResponse.js';
 import { FOR_MASTER, prefixFor } from './peerRequests.js';
 import { type LockingRequest, SharedLock } from './retryOrder.js';
 
-export interface RelayDeps extends Pick<NodeContext, 'view' | 'progress' | 'clock'> {
-  readonly forwarder: Forwarder;
+export interface RelayDeps extends RequestContext {
   readonly acks: Pick<WriteAcks, 'cancel' | 'whenAcknowledged'>;
-  readonly calls: Pick<Pipeline['calls'], 'isRepeatable' | 'hasOnlyKey'>;
   readonly health: Pick<PeerHealth, 'isUp'>;
   readonly failover: Pick<FailoverRouting, 'copyFor'>;
   readonly recentWrites: Pick<RecentWrites, 'record'>;
-  /** The limit on one session's waiting request bytes. */
-  readonly maxWaitingBytes: number;
-  readonly deliver: (session: Session, responses: Uint8Array) => void;
   readonly dispatcher: Pick<Dispatcher, 'holdsKeys' | 'mustWait' | 'lock' | 'unlock'>;
   readonly localReads: Pick<LocalReads, 'holderFor'>;
 }

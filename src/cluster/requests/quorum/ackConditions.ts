@@ -8,10 +8,10 @@ import type { ConsistencyLevel } from '../../../protocol/consistencyLevel.js';
 import { isLevelMet, type OwnerGroups } from '../../replication/consistencyLevel.js';
 import type { KeyRequest } from '../keyRequest.js';
 import { canReach } from '../peerHealth.js';
+import type { ReplicaAccess } from '../requestContext.js';
 import { countedOwners } from '../routing/cacheRouting.js';
 import { writeDirectly } from './directWrite.js';
 import type { OwnerSet } from './ownerSets.js';
-import type { ReplicaAccess } from './quorumRead.js';
 import type { AckCondition } from './writeAcks.js';
 
 interface SharedCondition extends AckCondition {

@@ -21,9 +21,9 @@ import {
   type ReplicaResponse,
 } from '../../replication/replicaRequests.js';
 import type { KeyRequest } from '../keyRequest.js';
+import type { ReplicaAccess } from '../requestContext.js';
 import { TopologyRetry } from '../topologyRetry.js';
 import { copyOversized } from './keySync.js';
-import type { ReplicaAccess } from './quorumRead.js';
 
 type DirectWrite = Pick<KeyRequest, 'key' | 'level' | 'deadlineMs'>;
 

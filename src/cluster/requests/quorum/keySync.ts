@@ -25,7 +25,8 @@ import {
 } from '../../replication/replicaRequests.js';
 import type { Forwarder } from '../../transport/forwarder.js';
 import type { KeyRequest } from '../keyRequest.js';
-import { type ReplicaAccess, readFromOwners } from './quorumRead.js';
+import type { ReplicaAccess } from '../requestContext.js';
+import { readFromOwners } from './quorumRead.js';
 
 export interface KeySync {
   /** The client's request, whose memory reservation is charged for the values. */

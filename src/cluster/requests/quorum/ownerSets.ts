@@ -6,10 +6,8 @@ import type { ConsistencyLevel } from '../../../protocol/consistencyLevel.js';
 import type { Member, Topology } from '../../../topology/topology.js';
 import { isLevelMet, type OwnerGroups } from '../../replication/consistencyLevel.js';
 import { canReach } from '../peerHealth.js';
+import type { ReplicaAccess } from '../requestContext.js';
 import { countedOwners } from '../routing/cacheRouting.js';
-import type { ReplicaAccess } from './quorumRead.js';
-
-export type OwnerSetsDeps = Pick<ReplicaAccess, 'view' | 'progress' | 'forwarder' | 'clock'>;
 
 /** Under one topology, all keys with the same owners, in whatever order, share one instance. */
 export interface OwnerSet {
@@ -31,7 +29,7 @@ interface OwnedRequest {
 const AVOID_MS = 5000;
 
 export class OwnerSets {
-  readonly #deps: OwnerSetsDeps;
+  readonly #deps: ReplicaAccess;
   #topology: Topology | undefined;
   #self = '';
   #byPartition: (OwnerSet | undefined)[] = [];
@@ -41,7 +39,7 @@ export class OwnerSets {
   readonly #avoidedUntilMs = new Map<string, number>();
   readonly #rotations = new WeakMap<OwnerSet, number>();
 
-  constructor(deps: OwnerSetsDeps) {
+  constructor(deps: ReplicaAccess) {
     this.#deps = deps;
   }
 

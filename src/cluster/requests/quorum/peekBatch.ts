@@ -13,7 +13,6 @@
  * much: if every delay caused them, they would overload the nodes and so cause further delays.
  */
 import type { Timer } from '../../../base/timers.js';
-import type { FrameCallback } from '../../../pipeline/sessions/localClient.js';
 import { u32At } from '../../../protocol/bytes.js';
 import { type ConsistencyLevel, encodeLevel } from '../../../protocol/consistencyLevel.js';
 import { FrameWriter } from '../../../protocol/frameWriter.js';
@@ -22,9 +21,9 @@ import { STATUS } from '../../../protocol/status.js';
 import { REQUEST_FLAGS_AT, SIZE_AT } from '../../../protocol/wire.js';
 import type { Member } from '../../../topology/topology.js';
 import type { KeyRequest } from '../keyRequest.js';
+import type { RequestContext } from '../requestContext.js';
 import type { OwnerSet, OwnerSets } from './ownerSets.js';
 import { appendPeek, PEEK_FLAGS, type PeekHeader } from './peekFrame.js';
-import type { ReplicaAccess } from './quorumRead.js';
 
 /** The requests of a batch, indexed by the ids of their peeks. Resolved ones are `undefined`. */
 export type BatchRequests = (KeyRequest | undefined)[];
@@ -40,10 +39,8 @@ export interface Comparison {
   onLocalResponses(responses: Uint8Array): number;
 }
 
-export interface PeekBatcherDeps extends Omit<ReplicaAccess, 'callLocal'> {
+export interface PeekBatcherDeps extends RequestContext {
   readonly ownerSets: OwnerSets;
-  /** Executes a frame on this node's store as a replica. Returns a function that ends the call. */
-  readonly callLocalFrame: (frame: Uint8Array, callback: FrameCallback) => () => void;
   /** `FLAG_NO_VALUE`, and `FLAG_WITH_META` too unless the peeks count as accesses of their keys. */
   readonly peerFlags: number;
   readonly createComparison: (requests: BatchRequests) => Comparison;

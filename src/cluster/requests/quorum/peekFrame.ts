@@ -17,7 +17,7 @@ import {
   SIZE_AT,
   writeRequestHeader,
 } from '../../../protocol/wire.js';
-import type { ReplicaAccess } from './quorumRead.js';
+import type { ReplicaAccess } from '../requestContext.js';
 
 /** The flags of every quorum peek. The version field is the sender's topology version. */
 export const PEEK_FLAGS = FLAG_PEEK | FLAG_VERSION;

@@ -36,7 +36,6 @@ import {
 } from '../../../protocol/wire.js';
 import type { Member } from '../../../topology/topology.js';
 import { type OwnerGroups, QuorumTracker } from '../../replication/consistencyLevel.js';
-import type { NodeContext } from '../../replication/nodeContext.js';
 import { resolveVersions } from '../../replication/readRepair.js';
 import {
   decodeReplicaResponse,
@@ -45,16 +44,10 @@ import {
   type ReplicaResponse,
 } from '../../replication/replicaRequests.js';
 import { hasOtherSiblings, joinReplicas } from '../../replication/siblingReplicas.js';
-import type { Forwarder } from '../../transport/forwarder.js';
 import { canReach } from '../peerHealth.js';
+import type { ReplicaAccess } from '../requestContext.js';
 import { countedOwners } from '../routing/cacheRouting.js';
 import { TopologyRetry } from '../topologyRetry.js';
-
-export interface ReplicaAccess extends Pick<NodeContext, 'clock' | 'timers' | 'view' | 'progress'> {
-  readonly forwarder: Forwarder;
-  /** Executes a request on this node's store. Calls back once, asynchronously. */
-  readonly callLocal: (request: Uint8Array, callback: ResponseCallback) => void;
-}
 
 export interface QuorumReadRequest {
   readonly key: Uint8Array;

@@ -20,11 +20,11 @@ import {
 } from '../../../protocol/wire.js';
 import { copyShared } from '../../../store/sharedMemoryCopy.js';
 import type { KeyRequest } from '../keyRequest.js';
+import type { RequestContext } from '../requestContext.js';
 import type { BatchRequests, Comparison } from './peekBatch.js';
 import { VersionAgreement } from './versionAgreement.js';
 
-export interface ReadBatchDeps {
-  readonly deliver: (session: Session, responses: Uint8Array) => void;
+export interface ReadBatchDeps extends Pick<RequestContext, 'deliver'> {
   /** Called for each read after its response has been delivered. */
   readonly finish: (request: KeyRequest) => void;
 }

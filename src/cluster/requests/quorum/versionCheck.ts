@@ -14,6 +14,8 @@
  * commands then find the newest items here. As in `quorumRead.ts`, owners with an older value are
  * repaired, unless it is a collection, which may be large and differs during every edit.
  */
+
+import type { Clock } from '../../../base/clock.js';
 import { VERSION_COUNTER_BITS, versionTimeMs } from '../../../base/versionTime.js';
 import { u32At } from '../../../protocol/bytes.js';
 import { collectionTypeOf } from '../../../protocol/collections.js';
@@ -34,19 +36,14 @@ import {
 } from '../../../protocol/wire.js';
 import { versionTimeAt } from '../../replication/clockMonitor.js';
 import { FrameCopier, KeyRequest } from '../keyRequest.js';
+import type { RequestContext } from '../requestContext.js';
 import { syncKey } from './keySync.js';
-import {
-  type BatchRequests,
-  type Comparison,
-  PeekBatcher,
-  type PeekBatcherDeps,
-} from './peekBatch.js';
-import type { ReplicaAccess } from './quorumRead.js';
+import type { OwnerSets } from './ownerSets.js';
+import { type BatchRequests, type Comparison, PeekBatcher } from './peekBatch.js';
 import { VersionAgreement } from './versionAgreement.js';
 
-export interface VersionCheckDeps
-  extends ReplicaAccess,
-    Pick<PeekBatcherDeps, 'ownerSets' | 'callLocalFrame'> {
+export interface VersionCheckDeps extends RequestContext {
+  readonly ownerSets: OwnerSets;
   /** Called asynchronously, once for each request. Must set their `versionCheck`. */
   readonly onChecked: (requests: readonly KeyRequest[], outcome: Outcome) => void;
 }
@@ -178,12 +175,12 @@ const COUNTER_MASK = 2 ** VERSION_COUNTER_BITS - 1;
 /** Passes the writes of a batch for which this node does not have to fetch anything. */
 class WriteComparison implements Comparison {
   readonly #requests: BatchRequests;
-  readonly #clock: ReplicaAccess['clock'];
+  readonly #clock: Clock;
   readonly #pass: Pass;
   /** Per key, the time and the counter of the peers' highest version; 0 if they have none. */
   readonly #newest: Float64Array;
 
-  constructor(requests: BatchRequests, clock: ReplicaAccess['clock'], pass: Pass) {
+  constructor(requests: BatchRequests, clock: Clock, pass: Pass) {
     this.#requests = requests;
     this.#clock = clock;
     this.#pass = pass;
@@ -271,7 +268,7 @@ class WriteComparison implements Comparison {
 class ReadCallComparison extends WriteComparison {
   readonly #agreement: VersionAgreement;
 
-  constructor(requests: BatchRequests, clock: ReplicaAccess['clock'], pass: Pass) {
+  constructor(requests: BatchRequests, clock: Clock, pass: Pass) {
     super(requests, clock, pass);
     this.#agreement = new VersionAgreement(requests.length);
   }

@@ -34,7 +34,8 @@ export interface RoutedRequest {
   readonly routesToMaster: boolean;
 }
 
-export interface MultiMasterRequest extends RoutedRequest {
+export interface RouteRequest extends RoutedRequest {
+  readonly level: ConsistencyLevel;
   readonly flags: number;
   /** The whole request, by which a call is found to be plain. */
   readonly bytes?: Uint8Array;
@@ -54,7 +55,7 @@ export type Route =
   | { readonly kind: 'chain'; readonly owners: () => OwnerGroups }
   | { readonly kind: 'forward'; readonly targets: readonly Member[] };
 
-export interface MultiMasterDeps extends Pick<NodeContext, 'view' | 'progress'> {
+export interface RouteDeps extends Pick<NodeContext, 'view' | 'progress'> {
   readonly calls?: Pick<Pipeline['calls'], 'isPlain' | 'isBlind'>;
   /** Whether no link reaches a member that gossip may still report alive (`peerHealth.ts`). */
   readonly isDown?: (member: Member) => boolean;
@@ -93,7 +94,7 @@ export function lacksMaster(
 }
 
 /** Whether a request that is meant for its master may run on any owner now. */
-function mayRunAnywhere(deps: MultiMasterDeps, request: MultiMasterRequest): boolean {
+function mayRunAnywhere(deps: RouteDeps, request: RouteRequest): boolean {
   const { view, progress, calls, isDown } = deps;
   const { opcode, flags, key } = request;
   const master = view.masterOf(key);
@@ -103,7 +104,7 @@ function mayRunAnywhere(deps: MultiMasterDeps, request: MultiMasterRequest): boo
   return request.bytes ? calls?.isPlain(request.bytes) === true : !isReadModifyWrite(opcode, flags);
 }
 
-export function routeMultiMaster(deps: MultiMasterDeps, request: MultiMasterRequest): Route {
+export function routeMultiMaster(deps: RouteDeps, request: RouteRequest): Route {
   const { view, progress } = deps;
   const { session, opcode, flags, key } = request;
   // Peers reject the versions of a node whose clock skew exceeds the limit.
@@ -142,13 +143,13 @@ export function routeMultiMaster(deps: MultiMasterDeps, request: MultiMasterRequ
 }
 
 /** Whether a member is not known to have missed writes. */
-function isCurrent({ view, progress }: MultiMasterDeps, id: string): boolean {
+function isCurrent({ view, progress }: RouteDeps, id: string): boolean {
   return !progress.mayBeStale(id, view.self) && view.isInSync(id);
 }
 
 /** The owner to which `routeMultiMaster` sends a plain read, if any is reachable. */
 export function readingOwner(
-  { view, progress, reachable }: MultiMasterDeps,
+  { view, progress, reachable }: RouteDeps,
   key: Uint8Array,
 ): Member | undefined {
   const owners = reachable(view.candidatesFor('read', key));
@@ -166,7 +167,7 @@ function awaitsSuccessor(view: ClusterView, { session, key }: RoutedRequest): bo
   return view.isAlive(view.masterOf(key)?.id ?? view.self) && view.hasLostMaster(key);
 }
 
-function routeToMaster({ view, progress }: MultiMasterDeps, request: RoutedRequest): Route {
+function routeToMaster({ view, progress }: RouteDeps, request: RoutedRequest): Route {
   const { session, opcode, key } = request;
   const master = view.masterOf(key);
   if (awaitsSuccessor(view, request)) return HANDOVER;

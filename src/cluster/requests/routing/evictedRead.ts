@@ -11,23 +11,22 @@ import type { Session } from '../../../pipeline/sessions/session.js';
 import { RequestReader } from '../../../protocol/requestReader.js';
 import { OP_GET } from '../../../protocol/wire.js';
 import { canReach } from '../peerHealth.js';
-import type { ReplicaAccess } from '../quorum/quorumRead.js';
-
-export interface ReadDeps extends ReplicaAccess {
-  /** See `Lane.mayHaveEvicted`. */
-  readonly mayHaveEvicted: (key: Uint8Array) => boolean;
-}
+import type { RequestContext } from '../requestContext.js';
 
 function readsAnyOwner({ isPeer, routesToMaster, protocol, tokenState }: Session): boolean {
   return protocol !== 'websocket' && !routesToMaster && !isPeer && tokenState === undefined;
 }
 
 /** Whether the reader's current request is a GET that the first owner may have to answer. */
-export function isEvictedRead(deps: ReadDeps, session: Session, reader: RequestReader): boolean {
+export function isEvictedRead(
+  deps: RequestContext,
+  session: Session,
+  reader: RequestReader,
+): boolean {
   return reader.opcode === OP_GET && readsAnyOwner(session) && deps.mayHaveEvicted(reader.key());
 }
 
-export function hasEvictedRead(deps: ReadDeps, session: Session, frame: Uint8Array): boolean {
+export function hasEvictedRead(deps: RequestContext, session: Session, frame: Uint8Array): boolean {
   if (!readsAnyOwner(session)) return false;
   for (const reader = new RequestReader(frame); reader.next(); )
     if (isEvictedRead(deps, session, reader)) return true;
@@ -35,7 +34,7 @@ export function hasEvictedRead(deps: ReadDeps, session: Session, frame: Uint8Arr
 }
 
 /** The peer that is to answer a read which was routed to this node, if there is one. */
-export function ownerForEvictedRead(deps: ReadDeps, session: Session, key: Uint8Array) {
+export function ownerForEvictedRead(deps: RequestContext, session: Session, key: Uint8Array) {
   const { view, progress, mayHaveEvicted } = deps;
   if (!readsAnyOwner(session) || !mayHaveEvicted(key)) return undefined;
   const owners = view.candidatesFor('read', key).filter((owner) => canReach(deps, owner));

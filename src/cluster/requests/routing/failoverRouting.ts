@@ -13,19 +13,15 @@
  */
 
 import { routingSlotOf } from '../../../base/slot.js';
-import type { Pipeline } from '../../../pipeline/pipeline.js';
 import type { Session } from '../../../pipeline/sessions/session.js';
 import type { Member } from '../../../topology/topology.js';
 import type { RecentWrites } from '../delivery/recentWrites.js';
 import type { KeyRequest } from '../keyRequest.js';
-import type { PeerHealth } from '../peerHealth.js';
-import { canReach, intermediaryFor } from '../peerHealth.js';
-import type { ReplicaAccess } from '../quorum/quorumRead.js';
+import { canReach, intermediaryFor, type PeerHealth } from '../peerHealth.js';
+import type { RequestContext } from '../requestContext.js';
 import type { LocalReads } from './localReads.js';
 
-export interface FailoverDeps
-  extends Pick<ReplicaAccess, 'view' | 'progress' | 'forwarder' | 'clock'> {
-  readonly calls: Pick<Pipeline['calls'], 'isRepeatable'>;
+export interface FailoverDeps extends RequestContext {
   readonly health: PeerHealth;
   readonly recentWrites: RecentWrites;
   readonly localReads: Pick<LocalReads, 'isInSync'>;
@@ -39,10 +35,7 @@ export interface Targets {
 }
 
 /** The parts of a request that both the relay and the dispatcher have. */
-interface Forwardable {
-  readonly bytes: Uint8Array;
-  readonly key: Uint8Array;
-}
+type Forwardable = Pick<KeyRequest, 'bytes' | 'key'>;
 
 export class FailoverRouting {
   readonly #deps: FailoverDeps;
@@ -53,7 +46,7 @@ export class FailoverRouting {
 
   /** `routed` are the targets of the request's route. */
   targetsOf(request: KeyRequest, routed: readonly Member[]): Targets | 'wait' {
-    const { view, health, calls } = this.#deps;
+    const { view, health, calls, recentWrites } = this.#deps;
     const [first, ...others] = routed;
     if (first === undefined || !view.isAlive(first.id)) return this.#reachable(request, routed);
     const verdict = health.verdictOn(first);
@@ -70,7 +63,7 @@ export class FailoverRouting {
     // A quorum or a token gives the request the earlier writes on any owner.
     const isFree = others.length > 0 && (level !== 'one' || session.tokenState !== undefined);
     if (verdict === 'up' && isRead && others.length > 0 && !isFree)
-      return this.#reachable(request, this.#readsRecentWrite(first, request) ? [first] : routed);
+      return this.#reachable(request, recentWrites.affect(first, request.bytes) ? [first] : routed);
     if (health.maySendTo(first)) return this.#reachable(request, routed);
     if (isFree && !request.routesToMaster) {
       const members = others.filter((other) => health.verdictOn(other) === 'up');
@@ -104,17 +97,13 @@ export class FailoverRouting {
     return owner && health.verdictOn(owner) === 'up' ? owner : undefined;
   }
 
-  #readsRecentWrite(target: Member, { bytes }: Forwardable): boolean {
-    return this.#deps.recentWrites.affect(target, bytes);
-  }
-
   /** The owner whose copy may serve a read in place of `target`, if there is one. */
   copyFor(session: Session, read: Forwardable, target: Member): Member | undefined {
-    const { view, localReads } = this.#deps;
+    const { view, localReads, recentWrites } = this.#deps;
     const { key } = read;
     // Only the tail of a chain knows which writes are acknowledged.
     if (view.isDurable(key) || view.rules.reads === 'tail') return undefined;
-    if (!session.mayReadCopies || this.#readsRecentWrite(target, read)) return undefined;
+    if (!session.mayReadCopies || recentWrites.affect(target, read.bytes)) return undefined;
     const owners = view.candidatesFor('read', key);
     const others = owners.filter(({ id }) => id !== target.id && view.isInSync(id));
     const copy = others.find(({ id }) => id === view.self) ?? this.#firstNotDown(others);

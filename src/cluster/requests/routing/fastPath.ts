@@ -24,7 +24,7 @@ import {
   SIZE_AT,
 } from '../../../protocol/wire.js';
 import { isFutureWrite } from '../../replication/clockMonitor.js';
-import type { ReplicaAccess } from '../quorum/quorumRead.js';
+import type { ReplicaAccess } from '../requestContext.js';
 import { pathAmong, type RouteTable } from './routeTable.js';
 
 export type FastPathDeps = Pick<ReplicaAccess, 'view' | 'progress' | 'clock'>;

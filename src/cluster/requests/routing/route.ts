@@ -4,21 +4,14 @@
  * The fast paths have no rules of their own. They read `routeTable.ts`, which caches these
  * decisions. `route.test.ts` checks in generated states of a cluster that no entry is outdated.
  */
-import type { ConsistencyLevel } from '../../../protocol/consistencyLevel.js';
 import {
-  type MultiMasterDeps,
-  type MultiMasterRequest,
   type Route,
+  type RouteDeps,
+  type RouteRequest,
   routeMultiMaster,
   routePrimary,
 } from './cacheRouting.js';
 import { routeDurable } from './durableRouting.js';
-
-export type RouteDeps = MultiMasterDeps;
-
-export interface RouteRequest extends MultiMasterRequest {
-  readonly level: ConsistencyLevel;
-}
 
 /**
  * The caller says whether the key's database is durable, because the route table lets one key stand

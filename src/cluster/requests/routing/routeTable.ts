@@ -28,9 +28,8 @@ import {
 } from '../../../protocol/wire.js';
 import type { Member } from '../../../topology/topology.js';
 import type { ClusterView, Unsubscribe } from '../../../topology/view.js';
-import type { ReplicaAccess } from '../quorum/quorumRead.js';
-import type { Route, RoutedRequest } from './cacheRouting.js';
-import { type RouteDeps, route } from './route.js';
+import type { Route, RouteDeps, RoutedRequest } from './cacheRouting.js';
+import { route } from './route.js';
 
 /** The peer to relay a request to, this node's executor, or `dispatcher.ts`. */
 export type Path = Member | 'local' | 'dispatcher';
@@ -40,8 +39,6 @@ interface Paths {
   readonly write: Path;
   readonly readModifyWrite: Path;
 }
-
-type RouteTableDeps = Pick<ReplicaAccess, 'view' | 'progress'>;
 
 const DISPATCHED: Paths = {
   read: 'dispatcher',
@@ -91,7 +88,7 @@ export class RouteTable {
   /** By routing slot, the bits that have been found to hold. */
   readonly #slots = new Uint8Array(SLOTS);
 
-  constructor({ view, progress }: RouteTableDeps) {
+  constructor({ view, progress }: Pick<RouteDeps, 'view' | 'progress'>) {
     const reachable = (members: readonly Member[]): Member[] =>
       members.filter(({ id }) => id === view.self || view.isAlive(id));
     this.#deps = { view, progress, reachable };

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import type { ReplicaResponse } from '../../../../src/cluster/replication/replicaRequests.js';
 import { copyOversized } from '../../../../src/cluster/requests/quorum/keySync.js';
-import type { ReplicaAccess } from '../../../../src/cluster/requests/quorum/quorumRead.js';
+import type { ReplicaAccess } from '../../../../src/cluster/requests/requestContext.js';
 import { TYPE_LIST } from '../../../../src/protocol/wire.js';
 import { grow, partsOf } from '../../../support/parts.js';
 import { Rig } from '../../../support/rig.js';

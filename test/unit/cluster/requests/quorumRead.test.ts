@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
 import {
   type QuorumReadRequest,
-  type ReplicaAccess,
   readFromOwners,
 } from '../../../../src/cluster/requests/quorum/quorumRead.js';
+import type { ReplicaAccess } from '../../../../src/cluster/requests/requestContext.js';
 import type { ResponseCallback } from '../../../../src/pipeline/sessions/localClient.js';
 import { type Response, responseMessage } from '../../../../src/protocol/response.js';
 import { ResponseReader } from '../../../../src/protocol/responseReader.js';

@@ -88,7 +88,6 @@ function createNode(id: string, run: string, makeLink: LinkFactory): TestNode {
     view,
     progress,
     forwarder,
-    clock,
     timers,
     maxWaitingBytes: 100,
     delivery,
