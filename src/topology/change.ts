@@ -10,7 +10,6 @@ import { hasPrimaries } from './roles.js';
 import {
   compareKeys,
   copiesOf,
-  type KeyRange,
   type Layout,
   type Member,
   memberOf,
@@ -107,12 +106,13 @@ function setDemoted(layout: Layout, id: string, demoted: boolean, version: numbe
   return withMember(layout, demoted ? { ...member, demotedAt: version } : member);
 }
 
-function splitRange(ranges: readonly KeyRange[], from: Uint8Array): readonly KeyRange[] {
+function splitRange(layout: Layout, from: Uint8Array): Layout {
+  const { ranges } = layout;
   if (ranges.length === 0) throw new ChangeError('only ranges can be split, not slots');
   const at = rangeOf(ranges, from) + 1;
-  if (ranges.some((range) => compareKeys(range.from, from) === 0)) return ranges;
+  if (ranges.some((range) => compareKeys(range.from, from) === 0)) return layout;
   const id = 1 + ranges.reduce((highest, range) => Math.max(highest, range.id), 0);
-  return [...ranges.slice(0, at), { id, from }, ...ranges.slice(at)];
+  return { ...layout, ranges: ranges.toSpliced(at, 0, { id, from }) };
 }
 
 /**
@@ -164,52 +164,6 @@ function endUnsharding(before: Topology, version: number, areEmpty: boolean): To
   if (!areEmpty || before.previous !== undefined) return next;
   const epoch = target.members.length > 1 ? next.version : next.epoch;
   return { ...next, epoch, target: { ...target, unsharded: (target.unsharded ?? 0) | unsharding } };
-}
-
-/** Returns the layout after a change, or the same object if the change is a no-op. */
-function changeLayout(
-  before: Topology,
-  change: Exclude<
-    Change,
-    {
-      kind:
-        | 'advance'
-        | 'commit'
-        | 'resetShard'
-        | 'raiseVersion'
-        | 'endUnsharding'
-        | 'forget'
-        | 'demote';
-    }
-  >,
-): Layout {
-  const { target } = before;
-  switch (change.kind) {
-    case 'admit':
-      return admitMember(before, change.member);
-    case 'remove':
-      return memberOf(target, change.id) === undefined ? target : withoutMember(target, change.id);
-    case 'replace': {
-      if (memberOf(target, change.id) === undefined) {
-        return admitMember(before, change.member);
-      }
-      return withMember(withoutMember(target, change.id), requireValidHost(change.member));
-    }
-    case 'setWeight':
-      return updateMember(target, change.id, { weight: change.weight });
-    case 'setReplicas':
-      return change.replicas === target.replicas
-        ? target
-        : { ...target, replicas: change.replicas };
-    case 'beginUnsharding':
-      return beginUnsharding(before, change.databases);
-    case 'setDemoted':
-      return setDemoted(target, change.id, change.demoted, before.version + 1);
-    case 'split': {
-      const ranges = splitRange(target.ranges, change.from);
-      return ranges === target.ranges ? target : { ...target, ranges };
-    }
-  }
 }
 
 /** A comparable key of the layout fields that determine ownership, ignoring owner order. */
@@ -301,10 +255,11 @@ function requireRoomToMigrate(topology: Topology): void {
   throw new ChangeError('the topology would be too large: use shorter names and addresses');
 }
 
-/** Handles demotion of a member that exists only in the previous layout. */
-function demoteInPrevious(before: Topology, id: string, demoted: boolean): Topology | undefined {
+/** Demotes or restores a member, which may exist only in the previous layout. */
+function changeDemotion(before: Topology, id: string, demoted: boolean): Topology {
   const { previous, target, version } = before;
-  if (previous === undefined || memberOf(target, id) || !memberOf(previous, id)) return undefined;
+  if (previous === undefined || memberOf(target, id) || !memberOf(previous, id))
+    return withTarget(before, setDemoted(target, id, demoted, version + 1));
   const updated = setDemoted(previous, id, demoted, version + 1);
   if (updated === previous) return before;
   const epoch = hasPrimaries(before.strategy) ? version + 1 : before.epoch;
@@ -344,31 +299,65 @@ function forgetMember(before: Topology, id: string): Topology {
   return marked === next ? before : marked;
 }
 
+/** Returns `before` if its target is this layout already. */
+function withTarget(before: Topology, layout: Layout): Topology {
+  return layout === before.target ? before : requireValid(nextTopology(before, layout));
+}
+
+/** Admits a node, in place of the one with the id `replaced` if that is still a member. */
+function admit(before: Topology, member: Member, replaced?: string): Topology {
+  const { target } = before;
+  requireSupport([member], clusterVersionOf(before));
+  const layout =
+    replaced !== undefined && memberOf(target, replaced)
+      ? withMember(withoutMember(target, replaced), requireValidHost(member))
+      : admitMember(before, member);
+  const after = withTarget(before, layout);
+  if (after !== before) requireRoomToMigrate(after);
+  return after;
+}
+
 /**
  * Returns the topology after a change, or the same object if the change is a no-op. Throws
  * `ChangeError` if the change is invalid.
  */
 export function applyChange(before: Topology, change: Change): Topology {
-  if (change.kind === 'commit') return commitMigration(before, change.version);
-  if (change.kind === 'advance')
-    return change.version === before.version ? successorOf(before) : before;
-  if (change.kind === 'endUnsharding')
-    return endUnsharding(before, change.version, change.areEmpty);
-  if (change.kind === 'forget') return forgetMember(before, change.id);
-  if (change.kind === 'demote') return demoteAll(before, change.ids);
-  if (change.kind === 'resetShard') return resetShard(before, change);
-  if (change.kind === 'raiseVersion') return raiseVersion(before, change.clusterVersion);
-  if ('member' in change) requireSupport([change.member], clusterVersionOf(before));
-  if (change.kind === 'setDemoted') {
-    if ((change.version ?? before.version) !== before.version) return before;
-    const demoted = demoteInPrevious(before, change.id, change.demoted);
-    if (demoted !== undefined) return demoted;
+  const { target, version } = before;
+  switch (change.kind) {
+    case 'admit':
+      return admit(before, change.member);
+    case 'replace':
+      return admit(before, change.member, change.id);
+    case 'remove':
+      if (memberOf(target, change.id) === undefined) return before;
+      return withTarget(before, withoutMember(target, change.id));
+    case 'forget':
+      return forgetMember(before, change.id);
+    case 'setWeight':
+      return withTarget(before, updateMember(target, change.id, { weight: change.weight }));
+    case 'setReplicas':
+      if (change.replicas === target.replicas) return before;
+      return withTarget(before, { ...target, replicas: change.replicas });
+    case 'beginUnsharding':
+      return withTarget(before, beginUnsharding(before, change.databases));
+    case 'endUnsharding':
+      return endUnsharding(before, change.version, change.areEmpty);
+    case 'setDemoted':
+      if ((change.version ?? version) !== version) return before;
+      return changeDemotion(before, change.id, change.demoted);
+    case 'demote':
+      return demoteAll(before, change.ids);
+    case 'split':
+      return withTarget(before, splitRange(target, change.from));
+    case 'resetShard':
+      return resetShard(before, change);
+    case 'raiseVersion':
+      return raiseVersion(before, change.clusterVersion);
+    case 'advance':
+      return change.version === version ? successorOf(before) : before;
+    case 'commit':
+      return commitMigration(before, change.version);
   }
-  const layout = changeLayout(before, change);
-  if (layout === before.target) return before;
-  const after = requireValid(nextTopology(before, layout));
-  if ('member' in change) requireRoomToMigrate(after);
-  return after;
 }
 
 function requireValid(topology: Topology): Topology {
