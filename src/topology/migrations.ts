@@ -7,13 +7,7 @@
  */
 import { rangeOf, splitPointsOf } from './partition.js';
 import { byOwners, forEachCommonRun, placementOf } from './placement.js';
-import {
-  compareKeys,
-  type Layout,
-  type Member,
-  type Partitioner,
-  type Topology,
-} from './topology.js';
+import { compareKeys, idsOf, type Layout, type Partitioner, type Topology } from './topology.js';
 
 /** A hash slot, or the key range [`from`, `to`). */
 export type Partition =
@@ -37,10 +31,6 @@ export interface Migration {
 function mayMiss(before: number, after: number): boolean {
   const missing = before - (Math.floor(before / 2) + 1);
   return Math.floor(after / 2) + 1 <= missing;
-}
-
-function idsOf(owners: readonly Member[]): string[] {
-  return owners.map(({ id }) => id);
 }
 
 /** Consecutive partitions with the same owners, and the index of the first before and after. */

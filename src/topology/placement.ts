@@ -16,6 +16,7 @@
  * node's share. Demoted members are ordered after the other owners.
  */
 import { databasesIn } from '../base/databases.js';
+import { setLatest } from '../base/setLatest.js';
 import { SLOTS, slotOfDatabase } from '../base/slot.js';
 import { countZones, loadBounds } from './loadBounds.js';
 import { murmur3 } from './murmur.js';
@@ -233,9 +234,7 @@ function computePlacement(layout: Layout, partitioner: Partitioner): Placement {
 
 function cachedOwners(cacheKey: string, compute: () => Run[]): OwnerTable {
   const owners = ownersCache.get(cacheKey) ?? tableOf(compute());
-  ownersCache.delete(cacheKey);
-  ownersCache.set(cacheKey, owners);
-  for (const old of ownersCache.keys()) if (ownersCache.size > CACHE_SIZE) ownersCache.delete(old);
+  setLatest(ownersCache, cacheKey, owners, CACHE_SIZE);
   return owners;
 }
 
@@ -321,6 +320,12 @@ export function keyspaceShareOf(placement: Placement, id: string): number {
   const index = placement.members.findIndex((member) => member.id === id);
   if (!knownLoads.has(placement)) knownLoads.set(placement, loadsOf(placement));
   return (knownLoads.get(placement)?.[index] ?? 0) / placement.partitions;
+}
+
+/** Whether every member that is no standby owns every partition. */
+export function isFullyReplicated(placement: Placement | undefined): boolean {
+  const owners = placement?.members.filter(({ weight }) => weight > 0);
+  return owners !== undefined && placement?.copies === owners.length;
 }
 
 /** Whether some partition has only demoted owners. Checking its first owner is sufficient. */

@@ -12,6 +12,7 @@ import { byOwners, placementOf } from './placement.js';
 import { inSyncOwners } from './roles.js';
 import {
   durableDatabasesOf,
+  idsOf,
   type Layout,
   type Member,
   memberOf,
@@ -50,8 +51,6 @@ export interface ReplicaSet {
   /** The quorums of a write: the holders', and those that the master has promised. */
   readonly quorums: Quorum[];
 }
-
-const idsOf = (members: readonly Member[]): string[] => members.map(({ id }) => id);
 
 function groupOf(all: readonly Member[], { target }: Topology): Group {
   const remaining = all.filter(({ id, isForgotten }) => !isForgotten || memberOf(target, id));

@@ -138,6 +138,8 @@ export const MAX_HOST_CHARS = 255;
 /** The `previousDigest` of the first topology. */
 export const NO_DIGEST = '0'.repeat(16);
 
+export const idsOf = (members: readonly Member[]): string[] => members.map(({ id }) => id);
+
 /** The members of both layouts; empty without a topology. */
 export function membersOf(topology: Topology | undefined): Member[] {
   const members = new Map<string, Member>();

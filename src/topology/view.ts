@@ -14,6 +14,7 @@ import { byOwners, distinctRuns, type Placement, placementOf } from './placement
 import { inSyncOwners, ownersFor, type Role, rulesOf, type StrategyRules } from './roles.js';
 import {
   durableDatabasesOf,
+  idsOf,
   type Layout,
   type Member,
   memberOf,
@@ -49,7 +50,7 @@ class Owners {
   #self: string;
   #listOf: ((partition: number) => readonly Member[]) | undefined;
   #chainOf: ((partition: number) => readonly Member[]) | undefined;
-  #partners: { readonly self: string; readonly ids: ReadonlySet<string> } | undefined;
+  #partners: { self: string; groups: (readonly Member[])[]; ids: Set<string> } | undefined;
   /** This node's `ROLE_BITS` per partition; 0 if not computed yet. */
   readonly #roles: Uint8Array;
 
@@ -87,14 +88,18 @@ class Owners {
     return eligible.some(({ id }) => id === this.#self) ? ROLE_BITS[role] : 0;
   }
 
-  /** The owners of the partitions of the node `self`. */
-  partnersOf(self: string): ReadonlySet<string> {
+  /** The lists of owners without repetitions. */
+  distinct(): (readonly Member[])[] {
+    return distinctRuns(this.placement).map(({ from }) => this.of(from));
+  }
+
+  /** The distinct lists that include the node `self`, and the ids in them. */
+  partnersOf(self: string) {
     if (this.#partners?.self !== self) {
-      const groups = distinctRuns(this.placement).map(({ from }) => this.of(from));
-      const own = groups.filter((owners) => owners.some(({ id }) => id === self));
-      this.#partners = { self, ids: new Set(own.flat().map(({ id }) => id)) };
+      const groups = this.distinct().filter((owners) => owners.some(({ id }) => id === self));
+      this.#partners = { self, groups, ids: new Set(idsOf(groups.flat())) };
     }
-    return this.#partners.ids;
+    return this.#partners;
   }
 
   /** The in-sync owners of a partition. */
@@ -261,14 +266,17 @@ export class ClusterView {
 
   /** The lists of `holders` without repetitions. */
   distinctHolders(): (readonly Member[])[] {
-    const holders = this.#holders();
-    if (holders === undefined) return [];
-    return distinctRuns(holders.placement).map(({ from }) => holders.of(from));
+    return this.#holders()?.distinct() ?? [];
+  }
+
+  /** Those of `distinctHolders` that include this node. */
+  get ownGroups(): readonly (readonly Member[])[] {
+    return this.#holders()?.partnersOf(this.#self).groups ?? [];
   }
 
   /** Whether a member and this node own any partition together, under either layout. */
   sharesKeysWith(id: string): boolean {
-    return this.#layouts().some((owners) => owners.partnersOf(this.#self).has(id));
+    return this.#layouts().some((owners) => owners.partnersOf(this.#self).ids.has(id));
   }
 
   /** Whether this node holds a key's data. A target owner may still be receiving it. */

@@ -15,7 +15,7 @@
 import { alignedDelayMs } from '../../base/alignedTimers.js';
 import type { Timer } from '../../base/timers.js';
 import type { Change } from '../../topology/change.js';
-import { type Member, membersOf, type Topology } from '../../topology/topology.js';
+import { membersOf, type Topology } from '../../topology/topology.js';
 import type { LinkMonitor } from '../membership/linkMonitor.js';
 import type { RepairRecord } from '../repair/rejoin/repairRecord.js';
 import type { NodeContext } from '../replication/nodeContext.js';
@@ -70,8 +70,6 @@ export class Failover {
   #steppingDownSinceMs: number | undefined;
   /** The topology in which this node has last proposed a change. */
   #proposedIn: Topology | undefined;
-  /** Caches `#ownGroups` for the current topology. */
-  #groups: readonly (readonly Member[])[] | undefined;
   #isStopping = false;
   /** Called when a stopping node has handed its keys over, or cannot. */
   #onSteppedDown: (() => void) | undefined;
@@ -91,7 +89,6 @@ export class Failover {
       const previous = failed.map(({ id }) => id);
       if (previous.length > 0) deps.log.warn({ previous }, NO_HANDOVER_MESSAGE);
       before = topology;
-      this.#groups = undefined;
       this.#schedule(TICK_MS.steppingDown);
     });
   }
@@ -137,7 +134,6 @@ export class Failover {
       view,
       progress,
       isStopping: this.#isStopping,
-      ownGroups: this.#ownGroups,
       mayActAlone: lease.mayActAlone,
       actsAlone: lease.actsAlone,
       leaseWait: lease.wait,
@@ -198,10 +194,4 @@ export class Failover {
     this.#proposedIn = topology;
     propose({ kind: 'setDemoted', id, demoted, version: topology.version });
   }
-
-  readonly #ownGroups = (): readonly (readonly Member[])[] => {
-    const { view } = this.#deps;
-    this.#groups ??= view.distinctHolders().filter((it) => it.some(({ id }) => id === view.self));
-    return this.#groups;
-  };
 }

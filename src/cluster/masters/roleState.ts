@@ -54,8 +54,6 @@ export interface Step {
 
 export interface RoleFacts extends Pick<NodeContext, 'view' | 'progress'> {
   readonly isStopping: boolean;
-  /** The distinct lists of owners that include this node. */
-  ownGroups(): readonly (readonly Member[])[];
   /** This and the next two are `mayActAlone`, `actsAlone` and `wait` of `MasterLease`. */
   readonly mayActAlone: boolean;
   readonly actsAlone: boolean;
@@ -196,7 +194,7 @@ export function shouldStepDown(facts: RoleFacts): boolean {
   if (isStopping && view.isMajority(isGone)) return false;
   // The other of two members cannot demote this one later, and needs that to go on alone.
   if (isStopping && view.peerIds.length === 1) return view.peerIds.every(canSucceed);
-  return facts.ownGroups().every((owners) => owners.some(({ id }) => canSucceed(id)));
+  return view.ownGroups.every((owners) => owners.some(({ id }) => canSucceed(id)));
 }
 
 /**
@@ -249,8 +247,8 @@ function stepDown({ view, hasHandedOverTo }: RoleFacts, forMs: number): Step {
  * are in sync. But some of its keys may have no other master, as with one copy, and are unavailable
  * until it is restored. Then only the members with which it shares keys count.
  */
-function neededPeers({ view, ownGroups }: RoleFacts): string[] {
-  const isNeeded = ownGroups().some((owners) => owners.every(({ demoted }) => demoted));
+function neededPeers({ view }: RoleFacts): string[] {
+  const isNeeded = view.ownGroups.some((owners) => owners.every(({ demoted }) => demoted));
   return view.inSyncPeerIds.filter((id) => !isNeeded || view.sharesKeysWith(id));
 }
 
@@ -289,14 +287,14 @@ function rejoin(facts: RoleFacts): Step {
  * may have the only copy of a write; but not those that have been removed.
  */
 function repairWait(facts: RoleFacts): Wait | undefined {
-  const { view, progress, hasRepairedFrom, isBroken, ownGroups } = facts;
+  const { view, progress, hasRepairedFrom, isBroken } = facts;
   if (progress.replicaState.isGraceExceeded) return { waitsFor: 'comparison' };
   const { target } = view.topology as Topology;
   const isAwaited = ({ id }: Member): boolean =>
     id !== view.self &&
     !hasRepairedFrom(id) &&
     (view.isAlive(id) || memberOf(target, id) !== undefined);
-  for (const owners of ownGroups()) {
+  for (const owners of view.ownGroups) {
     const source =
       lastInSync(owners).find(isAwaited) ??
       owners.find((it) => view.isAlive(it.id) && !isBroken(view.self, it.id) && isAwaited(it));

@@ -3,6 +3,7 @@
  * frame, and chooses just enough of those peers for a consistency level.
  */
 import type { ConsistencyLevel } from '../../../protocol/consistencyLevel.js';
+import { isFullyReplicated } from '../../../topology/placement.js';
 import type { Member, Topology } from '../../../topology/topology.js';
 import { isLevelMet, type OwnerGroups } from '../../replication/consistencyLevel.js';
 import { canReach } from '../peerHealth.js';
@@ -44,7 +45,7 @@ export class OwnerSets {
   }
 
   /** The owners of the key in `bytes[at, end)`. Allocates only for a new partition or migration. */
-  of(bytes: Uint8Array, at: number, end: number): OwnerSet {
+  #of(bytes: Uint8Array, at: number, end: number): OwnerSet {
     const { view } = this.#deps;
     if (view.topology !== this.#topology || view.self !== this.#self) this.#reset();
     // The two layouts of a migration may have different partitions.
@@ -54,11 +55,11 @@ export class OwnerSets {
     return this.#byPartition[partition];
   }
 
-  /** Like `of`, but looks a request's key up only once per topology. */
+  /** Like `#of`, but looks a request's key up only once per topology. */
   ofRequest(request: OwnedRequest): OwnerSet {
     const { owners, buffer, keyAt, keyEnd } = request;
     if (owners !== undefined && owners.topology === this.#deps.view.topology) return owners;
-    request.owners = this.of(buffer, keyAt, keyEnd);
+    request.owners = this.#of(buffer, keyAt, keyEnd);
     return request.owners;
   }
 
@@ -67,8 +68,7 @@ export class OwnerSets {
     this.#topology = view.topology;
     this.#self = view.self;
     this.#byPartition = new Array(view.placement?.partitions ?? 0).fill(undefined);
-    const owners = view.placement?.members.filter(({ weight }) => weight > 0);
-    this.#isFullyReplicated = owners !== undefined && view.placement?.copies === owners.length;
+    this.#isFullyReplicated = isFullyReplicated(view.placement);
     this.#byIds.clear();
     this.#avoidedUntilMs.clear();
   }

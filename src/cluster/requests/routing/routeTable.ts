@@ -26,6 +26,7 @@ import {
   REQUEST_LEVEL_AT,
   REQUEST_OPCODE_AT,
 } from '../../../protocol/wire.js';
+import { isFullyReplicated } from '../../../topology/placement.js';
 import type { Member } from '../../../topology/topology.js';
 import type { ClusterView, Unsubscribe } from '../../../topology/view.js';
 import type { Route, RouteDeps, RoutedRequest } from './cacheRouting.js';
@@ -270,10 +271,8 @@ export class RouteTable {
 }
 
 function ownsAllKeys({ placement, previousPlacement, selfIndex }: ClusterView): boolean {
-  const members = placement?.members ?? [];
-  const owners = members.filter(({ weight }) => weight > 0).length;
-  const isOwner = (members[selfIndex]?.weight ?? 0) > 0;
-  return isOwner && previousPlacement === undefined && placement?.copies === owners;
+  const isOwner = (placement?.members[selfIndex]?.weight ?? 0) > 0;
+  return isOwner && previousPlacement === undefined && isFullyReplicated(placement);
 }
 
 /** The dispatcher makes a local write wait for its quorum, and orders the requests of a peer. */

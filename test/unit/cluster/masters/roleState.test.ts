@@ -46,7 +46,6 @@ function factsOf(situation: Situation): RoleFacts {
     view,
     progress,
     isStopping: false,
-    ownGroups: () => view.distinctHolders(),
     mayActAlone: false,
     absentee: undefined,
     actsAlone: false,
