@@ -14,8 +14,6 @@ import { type Member, membersOf } from '../../../topology/topology.js';
 import { QuorumTracker } from '../../replication/consistencyLevel.js';
 import {
   decodeReplicaResponse,
-  isMerged,
-  mergeRequest,
   peekRequest,
   quorumPeekRequest,
   type ReplicaResponse,
@@ -23,7 +21,7 @@ import {
 import type { KeyRequest } from '../keyRequest.js';
 import type { ReplicaAccess } from '../requestContext.js';
 import { TopologyRetry } from '../topologyRetry.js';
-import { copyOversized } from './keySync.js';
+import { mergeItem } from './keySync.js';
 
 type DirectWrite = Pick<KeyRequest, 'key' | 'level' | 'deadlineMs'>;
 
@@ -66,13 +64,9 @@ function sendToOwners(
   const owners = new Set(groups.flat());
   for (const member of membersOf(view.topology)) {
     if (member.id === view.self) record(member, true);
-    else if (owners.has(member.id) && local.isOversized) {
-      copyOversized(deps, { key, item: local, target: member.id, deadlineMs }, (isDone) =>
+    else if (owners.has(member.id)) {
+      mergeItem(deps, { key, item: local, target: member.id, deadlineMs }, (isDone) =>
         isDone ? readBack(member) : record(member, false),
-      );
-    } else if (owners.has(member.id)) {
-      forwarder.request(member, mergeRequest(key, local, clock.nowMs()), deadlineMs, (merged) =>
-        isMerged(merged) ? readBack(member) : record(member, false),
       );
     }
   }

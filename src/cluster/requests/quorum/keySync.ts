@@ -106,19 +106,24 @@ function merge(
   const nowMs = clock.nowMs();
   const maxTimeMs = nowMs + progress.clocks.maxVersionLeadMs(nowMs);
   if (source?.version === undefined || versionTimeMs(source.version) > maxTimeMs) done(false);
-  else if (source.isOversized)
-    copyOversized(deps, { key: request.key, item: source, target, deadlineMs }, done);
-  else {
-    const frame = mergeRequest(request.key, source, nowMs);
-    sendTo(deps, target, frame, deadlineMs, (response) => done(isMerged(response)));
-  }
+  else mergeItem(deps, { key: request.key, item: source, target, deadlineMs }, done);
 }
 
 const PART_TIMEOUT_MS = 5000;
 
-interface OversizedCopy extends Pick<KeySync, 'target' | 'deadlineMs'> {
+interface ItemCopy extends Pick<KeySync, 'target' | 'deadlineMs'> {
   readonly key: Uint8Array;
   readonly item: ReplicaResponse;
+}
+
+/** Merges an owner's item into the target's store, in parts if it is oversized. */
+export function mergeItem(deps: ReplicaAccess, copy: ItemCopy, done: (isDone: boolean) => void) {
+  const { key, item, target, deadlineMs } = copy;
+  if (item.isOversized) copyOversized(deps, copy, done);
+  else {
+    const frame = mergeRequest(key, item, deps.clock.nowMs());
+    sendTo(deps, target, frame, deadlineMs, (response) => done(isMerged(response)));
+  }
 }
 
 /** The running copies of each thread by target and key, with the requests that wait for them. */
@@ -128,9 +133,9 @@ const runningCopies = new WeakMap<Forwarder, Map<string, Set<() => void>>>();
  * Calls back by the deadline. The copy goes on after it, so that a later request succeeds. That one
  * waits for it, and its own copy then ends with the first part unless the key has changed.
  */
-export function copyOversized(
+function copyOversized(
   deps: ReplicaAccess,
-  { key, item, target, deadlineMs }: OversizedCopy,
+  { key, item, target, deadlineMs }: ItemCopy,
   done: (isDone: boolean) => void,
 ): void {
   const { clock, timers } = deps;

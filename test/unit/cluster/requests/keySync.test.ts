@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import type { ReplicaResponse } from '../../../../src/cluster/replication/replicaRequests.js';
-import { copyOversized } from '../../../../src/cluster/requests/quorum/keySync.js';
+import { mergeItem } from '../../../../src/cluster/requests/quorum/keySync.js';
 import type { ReplicaAccess } from '../../../../src/cluster/requests/requestContext.js';
 import { TYPE_LIST } from '../../../../src/protocol/wire.js';
 import { grow, partsOf } from '../../../support/parts.js';
@@ -21,7 +21,7 @@ test('the requests that need an oversized collection on one node share its copy'
     new Promise((resolve) => {
       const deadlineMs = harness.timers.monotonicMs() + ms;
       const copy = { key: Buffer.from('k'), item, target: 'b', deadlineMs };
-      copyOversized(deps as unknown as ReplicaAccess, copy, resolve);
+      mergeItem(deps as unknown as ReplicaAccess, copy, resolve);
     });
   const results = await cluster.run(Promise.all([0, 0, 1000].map(copyWithin)));
   expect([results, merges]).toEqual([[false, false, true], [...partsOf(rig, 'k')].length + 1]);
