@@ -113,10 +113,9 @@ function logChanges(gossip: Gossip, log: Logger): void {
 }
 
 function openChannel(
-  { config, log }: NetworkOptions,
+  { config, log, clusterState }: NetworkOptions,
   socket: UdpSocket,
   bootId: string,
-  rekey: (keys: readonly Uint8Array[]) => void,
 ): Pick<Network, 'channel'> & { readonly watch: Timer | undefined } {
   const { keys, keyFile, cluster } = config.cluster;
   if (keys === undefined) {
@@ -125,7 +124,7 @@ function openChannel(
   const keyring = new GossipKeyring(keys, cluster);
   const changed = (keys: readonly Uint8Array[]): void => {
     keyring.replace(keys);
-    rekey(keys);
+    clusterState.credentials.keys?.replace(keys);
   };
   const watch =
     keyFile === undefined
@@ -146,10 +145,9 @@ export interface Network {
 }
 
 function providerSources(
-  { config: { cluster: config }, runtime, log, isReady }: NetworkOptions,
+  { config: { cluster: config }, runtime, log, isReady, clusterState }: NetworkOptions,
   boundHost: string,
   advertised: NodeAddress,
-  keys: () => readonly Uint8Array[],
 ): Promise<SeedSource[]> {
   const { host, port, gossipPort } = advertised;
   return loadProvider(config.discovery, {
@@ -161,7 +159,7 @@ function providerSources(
     gossipAddress: endpointOf(host, gossipPort),
     clientAddress: { host, port, ...config.advertiseClient },
     isReady,
-    keys,
+    keys: () => clusterState.credentials.keys?.all ?? [],
   });
 }
 
@@ -189,12 +187,7 @@ export async function openNetwork(options: NetworkOptions): Promise<Network> {
   const udp = await openUdp(host, gossipPort, throttledErrorLogger(log, systemClock), isExposed);
   const socket = withSilence(udp, () => options.sharedState.isStuck);
   const bootId = Buffer.from(systemRandom.bytes(8)).toString('hex');
-  let keys = config.keys ?? [];
-  const rekey = (next: readonly Uint8Array[]): void => {
-    keys = next;
-    options.clusterState.credentials.keys?.replace(next);
-  };
-  const { channel, watch } = openChannel(options, socket, bootId, rekey);
+  const { channel, watch } = openChannel(options, socket, bootId);
   const facts = {
     id,
     bootId,
@@ -206,7 +199,7 @@ export async function openNetwork(options: NetworkOptions): Promise<Network> {
     version: VERSION,
   };
   const resolve = config.joinDns === undefined ? systemResolve : resolveAt(config.joinDns);
-  const provided = await providerSources(options, host, facts, () => keys).catch(async (error) => {
+  const provided = await providerSources(options, host, facts).catch(async (error) => {
     watch?.cancel();
     await socket.close();
     throw error;

@@ -10,7 +10,6 @@ import {
   createCredentials,
   deserializeCredentials,
   type PeerCredentials,
-  type SerializedCredentials,
   serializeCredentials,
 } from './transport/peerCredentials.js';
 
@@ -24,12 +23,7 @@ export interface SharedClusterState {
 }
 
 /** The form of `SharedClusterState` that can be posted to a worker. */
-export interface SerializedClusterState {
-  readonly progress: SharedArrayBuffer;
-  readonly positions: SharedArrayBuffer;
-  readonly load: SharedArrayBuffer;
-  readonly credentials: SerializedCredentials;
-}
+export type SerializedClusterState = ReturnType<typeof serializeClusterState>;
 
 /** The store properties that size and identify the shared state. */
 export interface StoreInfo {
@@ -56,7 +50,7 @@ export function createClusterState(
   };
 }
 
-export function serializeClusterState(state: SharedClusterState): SerializedClusterState {
+export function serializeClusterState(state: SharedClusterState) {
   const credentials = serializeCredentials(state.credentials);
   return {
     ...state,

@@ -13,9 +13,7 @@ import { IdTable } from '../../base/idTable.js';
 import { ignore } from '../../base/ignore.js';
 import type { Runtime } from '../../base/runtime.js';
 import type { Timer } from '../../base/timers.js';
-import type { ResponseCallback } from '../../pipeline/sessions/localClient.js';
 import { isPubSub } from '../../protocol/commands.js';
-import { fragmentsOf } from '../../protocol/fragments.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
 import { requestFrame } from '../../protocol/request.js';
 import type { RequestReader } from '../../protocol/requestReader.js';
@@ -181,7 +179,7 @@ export class Forwarder {
     member: Member,
     request: Uint8Array,
     deadlineMs: number,
-    callback: ResponseCallback,
+    callback: PendingRequest['callback'],
     prefix?: Uint8Array,
   ): void {
     const isLongPoll = request[REQUEST_OPCODE_AT] === OP_AWAIT_TURN;
@@ -365,7 +363,7 @@ export class Forwarder {
 
   #flush(peer: PeerConnection): void {
     if (peer.send === undefined) return;
-    for (const frame of peer.waiting.splice(0)) sendFrame(peer, frame);
+    for (const frame of peer.waiting.splice(0)) peer.send?.(frame);
     peer.waitingBytes = 0;
     this.#finishFrame(peer);
   }
@@ -375,7 +373,7 @@ export class Forwarder {
     if (peer.frame.at === 0) return;
     const frame = peer.frame.frame();
     peer.frame.clear(FRAME_BYTES);
-    if (peer.send !== undefined) sendFrame(peer, frame);
+    if (peer.send !== undefined) peer.send(frame);
     else {
       peer.waiting.push(frame.slice());
       peer.waitingBytes += frame.length;
@@ -486,11 +484,6 @@ export class Forwarder {
     this.#timer?.cancel();
     this.setPeers([]);
   }
-}
-
-function sendFrame({ send, maxFrameBytes }: PeerConnection, frame: Uint8Array): void {
-  if (frame.length <= maxFrameBytes) send?.(frame);
-  else for (const fragment of fragmentsOf(frame)) send?.(fragment);
 }
 
 /** Gives the link's next id to the request at `at` in the current frame, and returns it. */

@@ -10,6 +10,7 @@
  * so no two nodes, and no two boots of one node, use the same nonce under the same key.
  */
 import { createHash, createSecretKey, hkdfSync, type KeyObject } from 'node:crypto';
+import { setLatest } from '../../base/setLatest.js';
 import { KEY_BYTES, KEYS_MAX } from '../../config/keys.js';
 
 /** Maximum cached sender keys per cluster key; the oldest is evicted first. */
@@ -68,9 +69,7 @@ export class GossipKeyring {
     const senderKey = createSecretKey(
       Buffer.from(hkdfSync('sha256', key, salt, this.#info, KEY_BYTES)),
     );
-    const [oldest] = derived.keys();
-    if (oldest !== undefined && derived.size >= DERIVED_MAX) derived.delete(oldest);
-    derived.set(bootId, senderKey);
+    setLatest(derived, bootId, senderKey, DERIVED_MAX);
     return senderKey;
   }
 }

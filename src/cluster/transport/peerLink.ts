@@ -130,6 +130,8 @@ const MAX_MESSAGE_BYTES = 2 ** 30;
 
 /** A `Link` over a WebSocket. */
 export class PeerLink implements Link {
+  up = false;
+  failed = false;
   silentMs = 0;
   readonly #deps: PeerLinkDeps;
   readonly #reader = new ResponseReader();
@@ -137,8 +139,6 @@ export class PeerLink implements Link {
   /** The TCP socket, once it is upgraded. A TLS socket cannot send a reset. */
   #tcp: Socket | undefined;
   #keyRejected = false;
-  #up = false;
-  #failed = false;
   #stopped = false;
   #retries = 0;
   #timer: Timer | undefined;
@@ -147,17 +147,6 @@ export class PeerLink implements Link {
     this.#deps = deps;
   }
 
-  /** Whether the handshake has completed. */
-  get up(): boolean {
-    return this.#up;
-  }
-
-  /** Whether the link has been down since its last failure. */
-  get failed(): boolean {
-    return this.#failed;
-  }
-
-  /** Bytes buffered for sending. */
   get unsentBytes(): number {
     return this.#socket?.bufferedAmount ?? 0;
   }
@@ -168,7 +157,7 @@ export class PeerLink implements Link {
     const url = `ws://${endpointOf(host, port)}${SOCKET_PATH}`;
     if (!URL.canParse(url)) {
       // A peer may have joined with an invalid address. A corrected one gets a new link.
-      this.#failed = true;
+      this.failed = true;
       return;
     }
     const key = credentials.keys?.primary;
@@ -245,7 +234,7 @@ export class PeerLink implements Link {
     const reader = this.#reader;
     reader.reset(frame);
     try {
-      if (this.#up) this.#deps.onResponses(reader);
+      if (this.up) this.#deps.onResponses(reader);
       else if (reader.next() && reader.status === STATUS.OK) this.#onHello(socket, stream);
       else socket.terminate();
     } catch (error) {
@@ -269,8 +258,8 @@ export class PeerLink implements Link {
       socket.terminate();
       return;
     }
-    this.#up = true;
-    this.#failed = false;
+    this.up = true;
+    this.failed = false;
     this.#keyRejected = false;
     this.#retries = 0;
     const descriptor = descriptorOf(stream);
@@ -287,8 +276,8 @@ export class PeerLink implements Link {
   #onClose(socket: WebSocket): void {
     if (socket !== this.#socket) return;
     this.#socket = undefined;
-    this.#failed = true;
-    this.#up = false;
+    this.failed = true;
+    this.up = false;
     this.#deps.onDown();
     if (this.#stopped) return;
     this.#timer = this.#deps.timers.after(this.#nextBackoffMs(), () => this.start());

@@ -62,7 +62,6 @@ export function handleIndirect(
       else reject(isGone(deps, target) ? STATUS.NO_MASTER : STATUS.NOT_MASTER);
     };
     const untilMs = clock.monotonicMs() + (deadlineMs || DEFAULT_TIMEOUT_MS);
-    const pending = { id: 0, deadlineMs: untilMs, isLongPoll: opcode === OP_AWAIT_TURN, callback };
-    forwarder.send(target, bytes, pending, prefixFor(routesToMaster));
+    forwarder.request(target, bytes, untilMs, callback, prefixFor(routesToMaster));
   }
 }
