@@ -224,7 +224,7 @@ export class Master {
         !this.#hasQuorum(partition, round) && !this.#hasQuorum(partition, round, set),
     );
     waiting.splice(0, count < 0 ? waiting.length : count);
-    progress.setCommittedRound(waiting[0] ? waiting[0].round - 1 : this.cutRound);
+    progress.durable.setCommittedRound(waiting[0] ? waiting[0].round - 1 : this.cutRound);
   }
 
   readonly #waitMs = (): number => {

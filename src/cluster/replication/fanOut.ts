@@ -175,7 +175,8 @@ export class FanOut {
 
   #publishTaken(): void {
     const { feeds, progress } = this.#deps;
-    for (const [feedIndex, { position }] of feeds.entries()) progress.setTaken(feedIndex, position);
+    for (const [feedIndex, { position }] of feeds.entries())
+      progress.shares.take(feedIndex, position);
   }
 
   /** Pumps what has been published so far. Writers may never let the feeds become empty. */

@@ -4,6 +4,7 @@
  */
 import { invariant } from '../../base/invariant.js';
 import { SLOTS } from '../../base/slot.js';
+import type { Wakeups } from './wakeups.js';
 
 /** The requests that a partition's master can serve. Each level includes those before it. */
 export const SERVES = { nothing: 0, reads: 1, writes: 2 } as const;
@@ -30,8 +31,10 @@ export class DurableState {
   readonly #longs: BigUint64Array<SharedArrayBuffer>;
   readonly #words: Int32Array<SharedArrayBuffer>;
   readonly #serves: Uint8Array<SharedArrayBuffer>;
+  readonly #wakeups: Wakeups;
 
-  constructor(buffer: SharedArrayBuffer, at: number) {
+  constructor(buffer: SharedArrayBuffer, at: number, wakeups: Wakeups) {
+    this.#wakeups = wakeups;
     this.#longs = new BigUint64Array(buffer, at, HEADER_BYTES / 8);
     this.#words = new Int32Array(buffer, at, HEADER_BYTES / 4);
     this.#serves = new Uint8Array(buffer, at + HEADER_BYTES, SLOTS);
@@ -46,14 +49,11 @@ export class DurableState {
     return isPassed ? 'met' : 'pending';
   }
 
-  /**
-   * Each write from before this round is on a quorum, or has been reported with `markLost`. Returns
-   * whether that is news.
-   */
-  setCommittedRound(round: number): boolean {
+  /** Each write from before this round is on a quorum, or has been reported with `markLost`. */
+  setCommittedRound(round: number): void {
     const before = Atomics.exchange(this.#longs, COMMITTED_ROUND, BigInt(round));
     invariant(before <= round, 'the committed round never decreases');
-    return before < round;
+    if (before < round) this.#wakeups.notifyAck();
   }
 
   /** Some write from before this round may never reach a quorum. */

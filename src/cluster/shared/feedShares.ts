@@ -8,6 +8,7 @@
  * Positions are those of the feed, modulo 2^32. `confirmed` has a topology version above its
  * position, and is 0 once the main thread has read it, so that no position outlasts a wrap-around.
  */
+import type { Wakeups } from './wakeups.js';
 
 const LINE_BYTES = 64;
 const LINE_WORDS = LINE_BYTES / 4;
@@ -23,8 +24,10 @@ export const hasReached = (position: number, target: number): boolean =>
 export class FeedShares {
   readonly #words: Int32Array<SharedArrayBuffer>;
   readonly #longs: BigUint64Array<SharedArrayBuffer>;
+  readonly #wakeups: Wakeups;
 
-  constructor(buffer: SharedArrayBuffer, at: number) {
+  constructor(buffer: SharedArrayBuffer, at: number, wakeups: Wakeups) {
+    this.#wakeups = wakeups;
     this.#words = new Int32Array(buffer, at);
     this.#longs = new BigUint64Array(buffer, at);
   }
@@ -71,7 +74,9 @@ export class FeedShares {
 
   /** The main thread has sent, queued or skipped the records up to `position`. */
   take(feedIndex: number, position: number): void {
+    if (this.takenOf(feedIndex) === position) return;
     Atomics.store(this.#words, (1 + feedIndex) * LINE_WORDS + TAKEN, position);
+    this.#wakeups.notifyAck();
   }
 
   takenOf(feedIndex: number): number {

@@ -49,9 +49,9 @@ export class ReplicationProgress {
     this.wakeups = new Wakeups(buffer, WAKEUPS_AT);
     this.clocks = new ClockState(buffer, CLOCKS_AT);
     this.peers = new PeerRows(buffer, PEERS_AT, feeds, this.wakeups);
-    this.durable = new DurableState(buffer, rowsEnd);
+    this.durable = new DurableState(buffer, rowsEnd, this.wakeups);
     this.forwardedWrites = new ForwardedWrites(buffer, rowsEnd + DURABLE_STATE_BYTES);
-    this.shares = new FeedShares(buffer, rowsEnd + TRAILER_BYTES);
+    this.shares = new FeedShares(buffer, rowsEnd + TRAILER_BYTES, this.wakeups);
   }
 
   /** Allocates the shared buffer. `runId` is 16 hex digits. */
@@ -77,18 +77,6 @@ export class ReplicationProgress {
   /** Starts the next round and returns its number. Main thread only. */
   beginRound(): number {
     return Number(Atomics.add(this.#longs, ROUND_AT / 8, 1n)) + 1;
-  }
-
-  /** See `FeedShares.take`. Also wakes the threads that wait for it. */
-  setTaken(feedIndex: number, position: number): void {
-    if (this.shares.takenOf(feedIndex) === position) return;
-    this.shares.take(feedIndex, position);
-    this.wakeups.notifyAck();
-  }
-
-  /** See `DurableState.setCommittedRound`. Also wakes the threads that wait for it. */
-  setCommittedRound(round: number): void {
-    if (this.durable.setCommittedRound(round)) this.wakeups.notifyAck();
   }
 
   /** Whether this replica may take part in quorum reads. */
