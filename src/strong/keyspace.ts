@@ -49,7 +49,7 @@ export class StrongKeyspace {
   #timer: Timer | undefined;
   #isStopped = false;
 
-  /** Call `start` before the cluster services start. */
+  /** Call `groups.start` before the cluster services start. */
   constructor(deps: RaftGroupsDeps) {
     this.#deps = deps;
     this.groups = new RaftGroups(deps, {
@@ -71,10 +71,6 @@ export class StrongKeyspace {
       start: (request) => this.#route(request),
       wake: () => this.groups.scheduleFlush(),
     });
-  }
-
-  start(): void {
-    this.groups.start();
   }
 
   readonly connect: ConnectStrong = (deliver) => {

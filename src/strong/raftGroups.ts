@@ -17,30 +17,26 @@ import type { Forwarder } from '../cluster/transport/forwarder.js';
 import { nodeOfRaftId, raftIdOf, wantedVoters } from '../topology/shards.js';
 import { type Member, membersOf, type Topology } from '../topology/topology.js';
 import type { ClusterView } from '../topology/view.js';
-import type { LeaseLedger } from './leaseLedger.js';
 import { type GroupView, nextConfiguration, nextLeader } from './membership.js';
 import { ELECTION_TICKS, type Role } from './raft/raft.js';
 import { initialState } from './raft/types.js';
-import { Replica } from './replica.js';
+import { Replica, type ReplicaDeps } from './replica.js';
 import { inheritedState, isSelfContained, replay } from './savedReplicas.js';
-import type { RaftStorage, SavedReplica } from './storage.js';
+import type { SavedReplica } from './storage.js';
 import type { StrongRequest } from './strongRequest.js';
 import { decodeRaftRequest, type NodeState, RaftTransport } from './transport.js';
 
-export interface RaftGroupsDeps extends Runtime {
+export interface RaftGroupsDeps
+  extends Runtime,
+    Pick<ReplicaDeps, 'storage' | 'leases' | 'retainedBytes'> {
   readonly view: ClusterView;
   /** For Raft messages and locks, on links without bulk data. Absent on a standalone node. */
   readonly forwarder: () => Pick<Forwarder, 'canReach' | 'request' | 'sendOneWay'> | undefined;
   /** For all other forwarded requests. */
   readonly dataForwarder: RaftGroupsDeps['forwarder'];
-  readonly storage: RaftStorage;
-  /** Present if `storage` ends with the process, and clients can find the next one. */
-  readonly leases?: LeaseLedger | undefined;
   readonly log: Logger;
   /** The quota of all shards together. */
   readonly memoryBytes: number;
-  /** See `RaftDeps`. */
-  readonly retainedBytes?: number | undefined;
   /** While this returns true, the node may belong to another cluster, and requests wait. */
   readonly mayBeInOtherCluster?: (() => boolean) | undefined;
   /** Whether a node has missed a probe of gossip. */

@@ -27,7 +27,7 @@ import {
 import { NO_AUTHOR } from './authors.js';
 import type { LeaseLedger } from './leaseLedger.js';
 import type { Waiter } from './lockQueues.js';
-import { type Envelope, Raft, type ReadState } from './raft/raft.js';
+import { type Envelope, Raft, type RaftDeps, type ReadState } from './raft/raft.js';
 import type { Entry } from './raft/types.js';
 import { replay } from './savedReplicas.js';
 import { scanShard } from './scan.js';
@@ -45,16 +45,14 @@ import type { RaftStorage, SavedReplica } from './storage.js';
 import type { StrongRequest } from './strongRequest.js';
 import type { RaftTransport } from './transport.js';
 
-export interface ReplicaDeps extends Runtime {
+export interface ReplicaDeps extends Runtime, Pick<RaftDeps, 'retainedBytes'> {
   readonly shard: number;
   readonly shardCount: number;
   readonly quotaBytes: number;
   readonly storage: RaftStorage;
   readonly transport: RaftTransport;
-  /** See `RaftGroupsDeps`. */
+  /** Present if `storage` ends with the process, and clients can find the next one. */
   readonly leases?: LeaseLedger | undefined;
-  /** See `RaftDeps`. */
-  readonly retainedBytes?: number | undefined;
   /** Has `flush` called at the end of this tick. */
   readonly scheduleFlush: (replica: Replica) => void;
   /** Takes back a request that certainly has had no effect. */

@@ -227,29 +227,20 @@ export class StateMachine {
     this.#timeMs = bytes.readDoubleLE(0);
     this.#wallMs = Math.max(generation, bytes.readDoubleLE(WALL_CLOCK_AT));
     for (let at = this.#waiters.read(bytes, TIME_BYTES); at < bytes.length; ) {
-      const index = bytes.readDoubleLE(at);
-      const expiryMs = bytes.readDoubleLE(at + 8);
-      const encoding = bytes.readUInt8(at + 16);
       const valueAt = at + ITEM_HEADER_BYTES + bytes.readUInt16LE(at + 17);
       const end = valueAt + bytes.readUInt32LE(at + 19);
       const key = bytes.toString('latin1', at + ITEM_HEADER_BYTES, valueAt);
-      const value = bytes.toString('latin1', valueAt, end);
-      const wallMs = bytes.readDoubleLE(at + 23);
-      const author = bytes.readDoubleLE(at + 31);
-      const token = bytes.readBigUInt64LE(at + 39);
-      const position = this.order.add(bytes.readDoubleLE(at + 47));
-      const queueIndex = 0;
       this.#replace(key, {
         key,
-        value,
-        encoding,
-        index,
-        wallMs,
-        author,
-        token,
-        position,
-        expiryMs,
-        queueIndex,
+        value: bytes.toString('latin1', valueAt, end),
+        encoding: bytes.readUInt8(at + 16),
+        index: bytes.readDoubleLE(at),
+        wallMs: bytes.readDoubleLE(at + 23),
+        author: bytes.readDoubleLE(at + 31),
+        token: bytes.readBigUInt64LE(at + 39),
+        position: this.order.add(bytes.readDoubleLE(at + 47)),
+        expiryMs: bytes.readDoubleLE(at + 8),
+        queueIndex: 0,
       });
       at = end;
     }
@@ -458,16 +449,13 @@ export class StateMachine {
     token = 0n,
     position = this.#items.get(key)?.position ?? this.order.add(this.#index),
   ): Item {
-    const index = this.#index;
-    const wallMs = this.#wallMs;
-    const author = this.#author;
     const item = {
       key,
       value,
       encoding,
-      index,
-      wallMs,
-      author,
+      index: this.#index,
+      wallMs: this.#wallMs,
+      author: this.#author,
       token,
       position,
       expiryMs,

@@ -57,15 +57,9 @@ function standaloneView({ config, storage, clock, log }: StrongServiceDeps): Clu
 
 /** Keeps a link to each member open, because a Raft message is dropped if its link is not up. */
 function raftLinks(deps: StrongServiceDeps, credentials: PeerCredentials) {
-  const { view, clock, timers, random } = deps;
-  const forwarder = new Forwarder({
-    self: () => view.self,
-    isUnreachable: (id) => view.isUnreachable(id),
-    credentials,
-    clock,
-    timers,
-    random,
-  });
+  const { view } = deps;
+  const isUnreachable = (id: string): boolean => view.isUnreachable(id);
+  const forwarder = new Forwarder({ ...deps, self: () => view.self, isUnreachable, credentials });
   const unsubscribe = view.onTopology(() => forwarder.setPeers(view.peers));
   const stop = (): void => {
     unsubscribe();
@@ -108,7 +102,7 @@ export class StrongService {
 
   /** Resolves once the Raft file exists or has failed, which must precede the cluster state. */
   async start(): Promise<void> {
-    this.#keyspace.start();
+    this.groups.start();
     const storage = this.#storage;
     if (storage !== undefined) await new Promise<void>((done) => storage.whenOpen(done));
   }

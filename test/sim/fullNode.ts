@@ -247,7 +247,7 @@ export class FullNode implements Process {
     const lane = this.#openLane();
     this.#thread = this.#createThread(lane, this.view);
     this.#ioThreads = Array.from({ length: threads }, (_, n) => this.#createIoThread(1 + n));
-    this.#strong?.start();
+    this.#strong?.groups.start();
     this.#cluster = this.#startCluster();
     const { instanceId } = this.#cluster.metadata.self;
     network.listen({

@@ -91,7 +91,7 @@ export class StrongNode implements Process {
     });
     this.groups = keyspace.groups;
     this.#submit = keyspace.connect((responses) => this.#onResponses(responses));
-    keyspace.start();
+    keyspace.groups.start();
     socket.onDatagram((from, bytes) => this.#receive(from, Buffer.from(bytes)));
   }
 
