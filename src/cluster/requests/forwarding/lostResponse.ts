@@ -1,3 +1,4 @@
+/** Decides whether a request that was sent to a peer, and has no result, may be sent again. */
 import { STATUS } from '../../../protocol/status.js';
 import type { RequestContext } from '../requestContext.js';
 
