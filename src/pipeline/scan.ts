@@ -2,7 +2,7 @@
  * A paged scan of a local or remote store with FLAG_PEEK, which lists keys with their versions and
  * includes tombstones. It suits samples; work on all keys belongs in a walk (`walk.ts`).
  */
-import type { Timers } from '../base/timers.js';
+import { suspend, type Task } from '../base/task.js';
 import { u64Of } from '../protocol/bytes.js';
 import { requestFrame } from '../protocol/request.js';
 import type { ResponseReader } from '../protocol/responseReader.js';
@@ -27,56 +27,26 @@ export interface Page {
   readonly body: Uint8Array;
 }
 
-export interface ScanOptions {
-  readonly timers: Timers;
-  readonly send: SendRequest;
-  /** The cursor at which an earlier scan stopped. */
-  readonly cursor?: bigint;
-  readonly pageKeys: number;
-  /** Handles a page, then calls `next` with the delay before the following request. */
-  readonly onPage: (page: Page, next: (pauseMs: number) => void) => void;
-  readonly shouldContinue: () => boolean;
-  /** Called once. If the scan is incomplete, it can be resumed at `cursor`. */
-  readonly done: (complete: boolean, cursor: bigint) => void;
-}
-
 /** The version (8 bytes) and fingerprint (4 bytes) that follow each key. */
 const ENTRY_TRAILER_BYTES = 12;
 /** Attempts per page. */
 const MAX_ATTEMPTS = 3;
 
-function pageRequest(cursor: bigint, limit: number): Uint8Array {
+/** Reads the page at `cursor`, which is 0 at first. Returns undefined if that keeps failing. */
+export function* readScanPage(
+  send: SendRequest,
+  cursor: bigint,
+  limit: number,
+): Task<Page | undefined> {
   const flags = FLAG_CURSOR | FLAG_LIMIT | FLAG_PEEK;
-  return requestFrame({ id: 0, opcode: OP_SCAN, flags, cursor, limit });
-}
-
-function readPage(response: ResponseReader | undefined): Page | undefined {
-  const cursor = response?.cursor();
-  if (response?.status !== STATUS.OK || cursor === undefined) return undefined;
-  return { cursor, body: response.bytes.slice(response.bodyAt, response.bodyEnd) };
-}
-
-/** Never throws; failures end the scan as incomplete. */
-export function scanPages(options: ScanOptions): void {
-  const { timers, send, onPage, shouldContinue, done } = options;
-  const step = (cursor: bigint, attempts: number): void => {
-    if (!shouldContinue() || attempts === MAX_ATTEMPTS) {
-      done(false, cursor);
-      return;
-    }
-    send(pageRequest(cursor, options.pageKeys), (response) => {
-      const page = readPage(response);
-      if (page === undefined) {
-        timers.soon(() => step(cursor, attempts + 1));
-        return;
-      }
-      onPage(page, (pauseMs) => {
-        if (page.cursor === 0n) done(true, 0n);
-        else timers.after(pauseMs, () => step(page.cursor, 0));
-      });
-    });
-  };
-  step(options.cursor ?? 0n, 0);
+  for (let attempts = 0; attempts < MAX_ATTEMPTS; attempts++) {
+    const request = requestFrame({ id: 0, opcode: OP_SCAN, flags, cursor, limit });
+    const response = yield* suspend<ResponseReader | undefined>((resume) => send(request, resume));
+    const next = response?.cursor();
+    if (response?.status === STATUS.OK && next !== undefined)
+      return { cursor: next, body: response.bytes.slice(response.bodyAt, response.bodyEnd) };
+  }
+  return undefined;
 }
 
 /**

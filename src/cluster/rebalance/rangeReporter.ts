@@ -8,7 +8,9 @@
  */
 import { ConditionalTimer } from '../../base/conditionalTimer.js';
 import type { Runtime } from '../../base/runtime.js';
-import { entriesOf, type Page, type SendRequest, scanPages } from '../../pipeline/scan.js';
+import { pause, runTask, type Task } from '../../base/task.js';
+import { entriesOf, readScanPage, type SendRequest } from '../../pipeline/scan.js';
+import { ask } from '../../pipeline/walk.js';
 import type { ClusterView } from '../../topology/view.js';
 import { peekRequest } from '../replication/replicaRequests.js';
 import { estimateLoads, type NodeLoads, type StoreSample } from './rangeLoad.js';
@@ -91,48 +93,28 @@ export class RangeReporter {
     this.#version = version;
     this.#sinceMs = nowMs;
     this.#requests = [];
-    if (!this.#scanning) this.#sampleStore();
+    if (!this.#scanning) runTask(this.#sampleStore());
   }
 
-  /** Samples the keys of the store. */
-  #sampleStore(): void {
-    const { timers, sendLocal } = this.#deps;
+  /** Samples the keys of the store, and the size of one value per page. A tombstone's is 0. */
+  *#sampleStore(): Task {
+    const { timers, random, sendLocal } = this.#deps;
     const keys: Uint8Array[] = [];
     const values: WeightedKey[] = [];
-    let pages = 0;
     this.#scanning = true;
-    scanPages({
-      timers,
-      send: sendLocal,
-      cursor: this.#cursor,
-      pageKeys: PAGE_KEYS,
-      shouldContinue: () => pages < PAGES_PER_ROUND && !this.#stopped,
-      onPage: (page, next) => {
-        pages++;
-        for (const { key } of entriesOf(page)) keys.push(key);
-        this.#sampleValue(page, (value) => {
-          if (value !== undefined) values.push(value);
-          next(PAGE_PAUSE_MS);
-        });
-      },
-      done: (_, cursor) => {
-        this.#scanning = false;
-        this.#cursor = cursor;
-        this.#sample = { keys, values };
-      },
-    });
-  }
-
-  /** Reads the value size of one random key of the page. A tombstone has an empty value. */
-  #sampleValue(page: Page, callback: (value: WeightedKey | undefined) => void): void {
-    const { random, sendLocal } = this.#deps;
-    const entries = entriesOf(page);
-    const key = entries[random.below(Math.max(1, entries.length))]?.key;
-    if (key === undefined) callback(undefined);
-    else {
-      sendLocal(peekRequest(key, true), (response) => {
-        callback(response && { key, weight: response.bodyEnd - response.bodyAt });
-      });
+    for (let pages = 0; pages < PAGES_PER_ROUND && !this.#stopped; pages++) {
+      const page = yield* readScanPage(sendLocal, this.#cursor, PAGE_KEYS);
+      if (page === undefined) break;
+      const entries = entriesOf(page);
+      for (const { key } of entries) keys.push(key);
+      const key = entries[random.below(Math.max(1, entries.length))]?.key;
+      const response = key && (yield* ask(sendLocal, peekRequest(key, true)));
+      if (response) values.push({ key, weight: response.bodyEnd - response.bodyAt });
+      this.#cursor = page.cursor;
+      if (page.cursor === 0n) break;
+      yield* pause(timers, PAGE_PAUSE_MS);
     }
+    this.#scanning = false;
+    this.#sample = { keys, values };
   }
 }

@@ -9,7 +9,9 @@
  * cluster. It is a local clear, and so ends when the node gets peers (`clusterClear.ts`).
  */
 import { CLEAR_ALL, databaseOf } from '../../base/databases.js';
-import { entriesOf, scanPages } from '../../pipeline/scan.js';
+import { pause, runTask, type Task } from '../../base/task.js';
+import { entriesOf, readScanPage } from '../../pipeline/scan.js';
+import { ask } from '../../pipeline/walk.js';
 import { STATUS } from '../../protocol/status.js';
 import type { Store } from '../../store/store.js';
 import type { JoinCheck, JoinCheckRequest } from '../metadata/joinCheck.js';
@@ -67,66 +69,63 @@ export class StoreJoinCheck implements JoinCheck {
 
   run(request: JoinCheckRequest): void {
     if (this.#requests.push(request) > 1) return;
-    const clear = (): void => this.#clear(request);
-    if (request.dropsKeys && !this.#deps.hasRemotes) this.#rejectClients(clear);
-    else this.#requireNoKeys(() => this.#rejectClients(() => this.#requireNoKeys(clear)));
+    runTask(this.#check(request), (refusal) => this.#finish(refusal));
   }
 
-  #requireNoKeys(then: () => void): void {
-    const { store, timers, sendLocal } = this.#deps;
-    if (store.stats().items === 0) {
-      then();
-      return;
-    }
-    scanPages({
-      timers,
-      send: sendLocal,
-      pageKeys: PAGE_KEYS,
-      shouldContinue: () => true,
-      onPage: (page, next) => {
-        const live = entriesOf(page).find(({ fingerprint }) => fingerprint !== 0);
-        // A clear, by this check or by the operator, would reach the remote cluster too.
-        if (this.#deps.hasRemotes && page.body.length > 0) this.#finish(HAS_REMOTES);
-        else if (live === undefined) next(0);
-        else this.#finish(refusalFor(databaseOf(live.key)));
-      },
-      done: (complete) => (complete ? then() : this.#finish(FAILED)),
-    });
+  /** Like each of its steps, returns the reason why the node must stay out, or an empty string. */
+  *#check(request: JoinCheckRequest): Task<string> {
+    if (request.dropsKeys && !this.#deps.hasRemotes)
+      return (yield* this.#rejectClients()) || (yield* this.#clear(request));
+    return (
+      (yield* this.#requireNoKeys()) ||
+      (yield* this.#rejectClients()) ||
+      (yield* this.#requireNoKeys()) ||
+      (yield* this.#clear(request))
+    );
+  }
+
+  *#requireNoKeys(): Task<string> {
+    const { store, sendLocal, hasRemotes } = this.#deps;
+    if (store.stats().items === 0) return '';
+    let cursor = 0n;
+    do {
+      const page = yield* readScanPage(sendLocal, cursor, PAGE_KEYS);
+      if (page === undefined) return FAILED;
+      // A clear, by this check or by the operator, would reach the remote cluster too.
+      if (hasRemotes && page.body.length > 0) return HAS_REMOTES;
+      const live = entriesOf(page).find(({ fingerprint }) => fingerprint !== 0);
+      if (live !== undefined) return refusalFor(databaseOf(live.key));
+      cursor = page.cursor;
+    } while (cursor !== 0n);
+    return '';
   }
 
   /** A thread reports a new generation once it has executed the requests that it had accepted. */
-  #rejectClients(then: () => void): void {
+  *#rejectClients(): Task<string> {
     const { view, progress, timers, minThreadGeneration } = this.#deps;
     // A node without a topology has never served any.
-    if (view.topology === undefined) {
-      then();
-      return;
-    }
+    if (view.topology === undefined) return '';
     progress.replicaState.setJoining(true);
     const generation = view.generation + 1;
     view.setMasterState(view.masterState, generation);
-    const poll = (polls: number): void => {
-      if (minThreadGeneration() >= generation) then();
-      else if (polls === MAX_POLLS) this.#finish(FAILED);
-      else timers.after(POLL_MS, () => poll(polls + 1));
-    };
-    poll(0);
+    for (let polls = 0; minThreadGeneration() < generation; polls++) {
+      if (polls === MAX_POLLS) return FAILED;
+      yield* pause(timers, POLL_MS);
+    }
+    return '';
   }
 
-  #clear({ dropsKeys, isCurrent }: JoinCheckRequest): void {
+  *#clear({ dropsKeys, isCurrent }: JoinCheckRequest): Task<string> {
     const { store, clusterClear, sendLocal, hasRemotes, log } = this.#deps;
     const { highestVersion } = store;
-    if (!isCurrent()) this.#finish(FAILED);
-    else if (highestVersion === 0n || hasRemotes) this.#finish('');
-    else {
-      const { keys } = this;
-      if (dropsKeys && keys > 0)
-        log.warn({ keys }, 'dropping the keys written before this node found its cluster again');
-      clusterClear.makeLocal();
-      sendLocal(replicatedClearRequest(CLEAR_ALL, highestVersion + 1n), (response) =>
-        this.#finish(response?.status === STATUS.OK ? '' : FAILED),
-      );
-    }
+    if (!isCurrent()) return FAILED;
+    if (highestVersion === 0n || hasRemotes) return '';
+    const { keys } = this;
+    if (dropsKeys && keys > 0)
+      log.warn({ keys }, 'dropping the keys written before this node found its cluster again');
+    clusterClear.makeLocal();
+    const response = yield* ask(sendLocal, replicatedClearRequest(CLEAR_ALL, highestVersion + 1n));
+    return response?.status === STATUS.OK ? '' : FAILED;
   }
 
   #finish(refusal: string): void {
