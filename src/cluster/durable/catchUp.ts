@@ -40,11 +40,11 @@ import {
 import type { ReplicaSet } from '../../topology/replicaSets.js';
 import { TransferWindow } from '../repair/transferWindow.js';
 import {
-  decodeReplicaResponse,
   encodeU64,
   mergeRequest,
   peekRequest,
   type ReplicaResponse,
+  readReplica,
 } from '../replication/replicaRequests.js';
 import { TOMBSTONE_GRACE_MS } from '../replication/replicatedWrite.js';
 import type { DurableContext } from './context.js';
@@ -270,8 +270,7 @@ export class CatchUp {
   /** Copies the current state of one key of `#edited`. */
   *#copyLast(key: Uint8Array, onPart: (bytes: number) => void): Task {
     const { view, sendLocal, clock } = this.#context;
-    const response = yield* ask(sendLocal, peekRequest(key, true));
-    const own = response && decodeReplicaResponse('', response);
+    const own = yield* readReplica(sendLocal, peekRequest(key, true));
     if (own === undefined || !this.#isRunning()) interrupt();
     if (own.version === undefined) return yield* this.#overwrite({ key, version: 0n });
     if (!own.isOversized) return this.#records.add(mergeRequest(key, own, clock.nowMs()));
@@ -398,8 +397,7 @@ export class CatchUp {
     const { sendLocal, clock } = this.#context;
     let status: number | undefined;
     do {
-      const response = yield* ask(sendLocal, peekRequest(key, true));
-      const own = response && decodeReplicaResponse('', response);
+      const own = yield* readReplica(sendLocal, peekRequest(key, true));
       if (own === undefined || !this.#isRunning()) interrupt();
       if (own.isOversized) this.#copyLater(key);
       // The key has been written since the comparison, so no rollback is needed. But that write may

@@ -29,7 +29,6 @@ import { invariant } from '../../base/invariant.js';
 import { interrupt, runTask, suspend, type Task } from '../../base/task.js';
 import type { Timer } from '../../base/timers.js';
 import { CONDITION, inexact, type Position, UNKNOWN } from '../../persistence/wal/positionTable.js';
-import { ask } from '../../pipeline/walk.js';
 import { STATUS } from '../../protocol/status.js';
 import { toLatin1 } from '../../protocol/text.js';
 import {
@@ -40,9 +39,9 @@ import {
 } from '../../topology/replicaSets.js';
 import { memberOf, type Topology } from '../../topology/topology.js';
 import {
-  decodeReplicaResponse,
   mergeRequest,
   peekRequest,
+  readReplica,
   tombstoneRequest,
 } from '../replication/replicaRequests.js';
 import { type DurableContext, randomId } from './context.js';
@@ -438,8 +437,8 @@ function* rollBack(context: DurableContext, copy: Copy, surplus: Surplus): Task 
   const version = versionAbove(surplus.version);
   const nowMs = context.clock.nowMs();
   if (!isLiveAtSource) return copy.records.add(tombstoneRequest(key, version, nowMs));
-  const response = yield* ask(storeOf(context, copy.source).send, peekRequest(key, true));
-  const item = (response && decodeReplicaResponse('', response)) ?? interrupt();
+  const { send } = storeOf(context, copy.source);
+  const item = (yield* readReplica(send, peekRequest(key, true))) ?? interrupt();
   if (item.isOversized) copy.oversized.set(toLatin1(key), version);
   else if (item.version === undefined) copy.records.add(tombstoneRequest(key, version, nowMs));
   else copy.records.add(mergeRequest(key, { ...item, version }, nowMs));

@@ -17,7 +17,7 @@
 import { ALL_DATABASES } from '../../base/databases.js';
 import { invariant } from '../../base/invariant.js';
 import { all, attempt, interrupt, pause, runTask, type Task } from '../../base/task.js';
-import { ask, OFFERS, walk } from '../../pipeline/walk.js';
+import { OFFERS, walk } from '../../pipeline/walk.js';
 import { STATUS } from '../../protocol/status.js';
 import type { Member } from '../../topology/topology.js';
 import {
@@ -36,7 +36,7 @@ import type { RepairClient } from '../repair/repairClient.js';
 import { fenceForMerges } from '../replication/epochFence.js';
 import type { NodeContext } from '../replication/nodeContext.js';
 import { copyItem } from '../replication/partCopy.js';
-import { decodeReplicaResponse, peekRequest } from '../replication/replicaRequests.js';
+import { peekRequest, readReplica } from '../replication/replicaRequests.js';
 
 export interface CleanupDeps
   extends Pick<NodeContext, 'clock' | 'timers' | 'log' | 'view' | 'sendLocal'> {
@@ -243,8 +243,7 @@ export class Cleanup {
   /** Returns whether the owner has accepted the item. */
   *#sendItem(owner: Member, key: Uint8Array): Task<boolean> {
     const { view, client, sendLocal, clock } = this.#deps;
-    const response = yield* ask(sendLocal, peekRequest(key, true));
-    const replica = response && decodeReplicaResponse('', response);
+    const replica = yield* readReplica(sendLocal, peekRequest(key, true));
     if (replica?.version === undefined) return false;
     // The item goes to all live owners, because an owner does not replicate a merge that it
     // receives. The others would lack the item until the next repair.

@@ -18,6 +18,7 @@ import { type Member, membersOf, type Topology } from '../../topology/topology.j
 import { ClusterView } from '../../topology/view.js';
 import { isAmong, selectByOwners } from '../repair/keySelection.js';
 import { ReadNotifier } from '../repair/readNotifier.js';
+import { memberStore } from '../repair/repairClient.js';
 import type { OutboxLimits } from '../replication/outbox.js';
 import { OwnerRoutes } from '../replication/ownerRoutes.js';
 import { dividedOutboxLimits } from '../replication/peerState.js';
@@ -133,12 +134,9 @@ export class RemoteCluster {
       view: this.#remoteView,
       // In any other state, this node may have values that are outdated there.
       isConnected: (id) => this.#members.has(id) && this.#state === 'replicating',
-      senderTo: (id) => (batch) => {
-        const { member } = this.#members.get(id) ?? {};
-        const deadlineMs = deps.clock.monotonicMs() + FETCH_TIMEOUT_MS;
-        if (member === undefined) deps.timers.soon(() => batch.done(false));
-        else forwarder.requestBatch(member, { ...batch, deadlineMs });
-      },
+      senderTo: (id) =>
+        memberStore({ ...deps, forwarder }, () => this.#members.get(id)?.member, FETCH_TIMEOUT_MS)
+          .sendBatch,
     });
     this.#resync = new Resync({
       ...deps,

@@ -18,16 +18,17 @@ import { attempt, interrupt, pause, runTask, type Task } from '../../base/task.j
 import type { TokenBucket } from '../../base/tokenBucket.js';
 import { versionTimeMs } from '../../base/versionTime.js';
 import type { SendRequest } from '../../pipeline/scan.js';
-import { OFFERS, readWalkPage, type Selection, selectsNothing } from '../../pipeline/walk.js';
+import { ask, OFFERS, readWalkPage, type Selection, selectsNothing } from '../../pipeline/walk.js';
 import { STATUS } from '../../protocol/status.js';
 import { LEVEL_QUORUM } from '../../protocol/wire.js';
 import type { Store } from '../../store/store.js';
 import type { Member, Topology } from '../../topology/topology.js';
 import type { SendBatch, StoreLink } from '../repair/batches.js';
 import { isAmong, selectByOwners } from '../repair/keySelection.js';
+import { memberStore } from '../repair/repairClient.js';
 import { type TransferDeps, transfer } from '../repair/transfer.js';
 import type { NodeContext } from '../replication/nodeContext.js';
-import { decodeReplicaResponse, quorumPeekRequest } from '../replication/replicaRequests.js';
+import { quorumPeekRequest, readReplica } from '../replication/replicaRequests.js';
 import type { ReplicationProgress } from '../shared/replicationProgress.js';
 import type { Forwarder } from '../transport/forwarder.js';
 import { type Doubt, forgetPage } from './forgetting.js';
@@ -99,6 +100,26 @@ const PAGE_PAUSE_MS = 4;
 const LISTED_KEY_BYTES = 48;
 /** A key that is not expected to exist: the response to its peek has the clear version. */
 const PROBE_KEY = Buffer.from('\0resync');
+
+/**
+ * Returns the version up to which all of a member's databases are cleared, or undefined if it
+ * cannot serve a resync now. A recovering node, which may hold deleted keys, declines the peeks,
+ * because they are at `quorum`.
+ */
+function* probeClears(send: SendRequest, topologyVersion: number): Task<bigint | undefined> {
+  let lowest: bigint | undefined;
+  for (let database = 0; database < DATABASES && lowest !== 0n; database++) {
+    const key = storedKey(database, PROBE_KEY);
+    const replica = yield* readReplica(
+      send,
+      quorumPeekRequest(key, LEVEL_QUORUM, topologyVersion, false),
+    );
+    if (replica === undefined) return undefined;
+    const { clearVersion = 0n } = replica;
+    if (lowest === undefined || clearVersion < lowest) lowest = clearVersion;
+  }
+  return lowest;
+}
 
 export class Resync {
   /** Passes completed, and items and tombstones received, since the node started. */
@@ -212,7 +233,9 @@ export class Resync {
     const member = id === undefined ? undefined : this.#deps.connected(id);
     if (member === undefined || source === undefined || nowMs < source.dueMs) return;
     this.#isRunning = true;
-    void this.#resyncFrom(member, source, topology).then((failure) => {
+    const task = this.#resyncFrom(member, source, topology);
+    // The task ends within a link's callback, so the links are closed only after that has returned.
+    void new Promise<string | undefined>((resolve) => runTask(task, resolve)).then((failure) => {
       this.#isRunning = false;
       if (this.#forgetting.size === 0) this.#deps.forwarder.setPeers([]);
       if (failure !== undefined && !this.#isStopped) this.#onFailure(member.id, source, failure);
@@ -228,24 +251,25 @@ export class Resync {
     log.warn({ remote, peer, reason }, 'a resync from a remote cluster has stopped; retrying');
   }
 
-  /** Resolves to the reason why the pass is not complete, if any. */
-  async #resyncFrom(
-    member: Member,
-    source: Source,
-    { cluster: clusterId, version }: Topology,
-  ): Promise<string | undefined> {
+  /** Returns the reason why the pass is not complete, if any. */
+  *#resyncFrom(member: Member, source: Source, topology: Topology): Task<string | undefined> {
+    const { cluster: clusterId, version } = topology;
     const { lastContact, store } = this.#deps;
     if (store.isRejectingWrites) return 'this node rejects writes';
-    const remoteClearVersion = await this.#probeAll(member, version);
+    const { send } = this.#storeOf(member, REQUEST_TIMEOUT_MS);
+    const remoteClearVersion = yield* probeClears(send, version);
     if (remoteClearVersion === undefined || this.#isStopped)
       return 'the remote node is recovering or does not respond';
     // A cleared cluster neither holds nor accepts an older key, so no earlier delete matters.
     for (const clearVersion of [remoteClearVersion, store.clearVersions[CLEAR_ALL] ?? 0n])
       lastContact.advance({ clusterId, timeMs: versionTimeMs(clearVersion) });
     if (lastContact.isSeparated(clusterId)) return 'the clusters are separated';
-    if (await this.#isWithholding(member)) return 'the remote node withholds outdated keys';
+    // A release that does not know the request withholds nothing.
+    const response = yield* ask(send, withholdRequest());
+    if (response === undefined || response.status === STATUS.BUSY)
+      return 'the remote node withholds outdated keys';
     const pass = this.#passOf(source);
-    if (!(await this.#stream(member, source, pass))) return 'a request or the connection failed';
+    if (!(yield* this.#stream(member, source, pass))) return 'a request or the connection failed';
     this.#onComplete(member.id, source, pass);
     return undefined;
   }
@@ -277,48 +301,8 @@ export class Resync {
     this.stats.runs++;
   }
 
-  /** Like `#probe`, for the version up to which all of the member's databases are cleared. */
-  async #probeAll(member: Member, topologyVersion: number): Promise<bigint | undefined> {
-    let lowest: bigint | undefined;
-    for (let database = 0; database < DATABASES && lowest !== 0n; database++) {
-      const version = await this.#probe(member, topologyVersion, database);
-      if (version === undefined) return undefined;
-      if (lowest === undefined || version < lowest) lowest = version;
-    }
-    return lowest;
-  }
-
-  /**
-   * Resolves to the member's clear version of a database, or undefined if it cannot serve a resync
-   * now. A recovering node, which may hold deleted keys, declines a peek at `quorum`.
-   */
-  #probe(member: Member, topologyVersion: number, database: number): Promise<bigint | undefined> {
-    const key = storedKey(database, PROBE_KEY);
-    const request = quorumPeekRequest(key, LEVEL_QUORUM, topologyVersion, false);
-    return new Promise((resolve) =>
-      this.#senderTo(member)(request, (response) => {
-        const replica = response && decodeReplicaResponse(member.id, response);
-        resolve(replica && (replica.clearVersion ?? 0n));
-      }),
-    );
-  }
-
-  /** A release that does not know the request withholds nothing. */
-  #isWithholding(member: Member): Promise<boolean> {
-    return new Promise((resolve) =>
-      this.#senderTo(member)(withholdRequest(), (response) =>
-        resolve(response === undefined || response.status === STATUS.BUSY),
-      ),
-    );
-  }
-
-  #storeOf(member: Member): StoreLink {
-    const { forwarder } = this.#deps;
-    return {
-      send: this.#senderTo(member, FETCH_TIMEOUT_MS),
-      sendBatch: (batch) =>
-        forwarder.requestBatch(member, { ...batch, deadlineMs: this.#nowMs + FETCH_TIMEOUT_MS }),
-    };
+  #storeOf(member: Member, timeoutMs = FETCH_TIMEOUT_MS): StoreLink {
+    return memberStore(this.#deps, () => member, timeoutMs);
   }
 
   #heldKeys(): Selection {
@@ -326,14 +310,8 @@ export class Resync {
     return selectByOwners(view, ([holders]) => isAmong(holders, view.self));
   }
 
-  #senderTo(member: Member, timeoutMs = REQUEST_TIMEOUT_MS): SendRequest {
-    const { forwarder } = this.#deps;
-    return (request, callback) =>
-      forwarder.request(member, request, this.#nowMs + timeoutMs, callback);
-  }
-
-  /** Continues a pass, and resolves to whether it is complete. */
-  async #stream(member: Member, source: Source, pass: Pass): Promise<boolean> {
+  /** Continues a pass, and returns whether it is complete. */
+  *#stream(member: Member, source: Source, pass: Pass): Task<boolean> {
     const { name: remote, log, clock, view, progress } = this.#deps;
     const { bandwidth, connected } = this.#deps;
     const itemsBefore = this.stats.items;
@@ -360,7 +338,7 @@ export class Resync {
         return step.cursor === 0n ? pauseMs : Math.max(PAGE_PAUSE_MS, pauseMs);
       },
     });
-    const complete = await new Promise<boolean>((done) => runTask(attempt(task), done));
+    const complete = yield* attempt(task);
     const items = this.stats.items - itemsBefore;
     if (items > 0)
       log.info({ remote, peer: member.id, items }, 'copied missing keys from a remote cluster');

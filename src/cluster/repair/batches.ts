@@ -2,7 +2,7 @@
  * Batches of requests. A batch is one frame with one set of callbacks, because a callback and a
  * buffer per key would cost many times more than the store's own work.
  */
-import { suspend, type Task } from '../../base/task.js';
+import { interrupt, suspend, type Task } from '../../base/task.js';
 import type { SendRequest } from '../../pipeline/scan.js';
 import type { FrameCallback } from '../../pipeline/sessions/localClient.js';
 import { u16At, u32At, viewOf } from '../../protocol/bytes.js';
@@ -184,4 +184,12 @@ export function noticeFrame(notices: readonly Uint8Array[]): Uint8Array {
 /** The requests that drop the offered versions. A key that has been written since stays. */
 export function purgeFrame(offers: readonly Uint8Array[]): Uint8Array {
   return frameFor(offers, wire.OP_PURGE, wire.FLAG_VERSION);
+}
+
+/** Drops the offered versions, and returns their number. Is interrupted if a request fails. */
+export function* purgeAll(send: SendBatch, offers: readonly Uint8Array[]): Task<number> {
+  const statuses = yield* execute(send, purgeFrame(offers));
+  // NOT_FOUND means that the key has been written or removed meanwhile.
+  if (statuses.some((it) => it !== STATUS.OK && it !== STATUS.NOT_FOUND)) interrupt();
+  return statuses.filter((it) => it === STATUS.OK).length;
 }

@@ -21,7 +21,6 @@ import { FEATURES } from '../../base/clusterVersion.js';
 import { all, interrupt, pause, type Task } from '../../base/task.js';
 import { versionTimeMs } from '../../base/versionTime.js';
 import { OFFERS, type Selection, selectsNothing, walk } from '../../pipeline/walk.js';
-import { STATUS } from '../../protocol/status.js';
 import type { Store } from '../../store/store.js';
 import { membersOf } from '../../topology/topology.js';
 import { highestCommonVersion } from '../../topology/versions.js';
@@ -33,7 +32,7 @@ import {
   keyOf,
   OFFER,
   offerFrame,
-  purgeFrame,
+  purgeAll,
   requestsOf,
   type SendBatch,
   versionOf,
@@ -198,10 +197,7 @@ export class Forgetting {
     }
     // A dropped value may be the latest, and no older one must take its place.
     for (const it of doubtful) store.markEvicted(keyOf(it), versionOf(it));
-    const results = yield* execute(sendLocalBatch, purgeFrame([...doubtful]));
-    // NOT_FOUND means that the key has been written or removed meanwhile.
-    if (results.some((it) => it !== STATUS.OK && it !== STATUS.NOT_FOUND)) interrupt();
-    return results.filter((it) => it === STATUS.OK).length;
+    return yield* purgeAll(sendLocalBatch, [...doubtful]);
   }
 
   *#offer(id: string, frame: Uint8Array): Task<Uint8Array> {

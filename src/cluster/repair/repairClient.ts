@@ -37,6 +37,27 @@ const TIMEOUT_MS = 2_000;
 /** Timeout for requests to a peer's store. */
 const REQUEST_TIMEOUT_MS = 5_000;
 
+/** The store of the member that `find` returns at each request. Without one, the request fails. */
+export function memberStore(
+  { timers, clock, forwarder }: Pick<RepairClientDeps, 'timers' | 'clock' | 'forwarder'>,
+  find: () => Member | undefined,
+  timeoutMs: number,
+): StoreLink {
+  const deadlineMs = (): number => clock.monotonicMs() + timeoutMs;
+  return {
+    send: (request, callback) => {
+      const member = find();
+      if (member === undefined) timers.soon(() => callback(undefined));
+      else forwarder.request(member, request, deadlineMs(), callback);
+    },
+    sendBatch: (batch) => {
+      const member = find();
+      if (member === undefined) timers.soon(() => batch.done(false));
+      else forwarder.requestBatch(member, { ...batch, deadlineMs: deadlineMs() });
+    },
+  };
+}
+
 /** Sends requests to peers. Each calls back exactly once, asynchronously. */
 export class RepairClient {
   readonly #deps: RepairClientDeps;
@@ -51,20 +72,7 @@ export class RepairClient {
 
   /** A request to a peer without a connection fails. */
   storeOf(id: string): StoreLink {
-    const { timers, clock, forwarder, connected } = this.#deps;
-    const deadlineMs = (): number => clock.monotonicMs() + REQUEST_TIMEOUT_MS;
-    return {
-      send: (request, callback) => {
-        const member = connected(id);
-        if (member === undefined) timers.soon(() => callback(undefined));
-        else forwarder.request(member, request, deadlineMs(), callback);
-      },
-      sendBatch: (batch) => {
-        const member = connected(id);
-        if (member === undefined) timers.soon(() => batch.done(false));
-        else forwarder.requestBatch(member, { ...batch, deadlineMs: deadlineMs() });
-      },
-    };
+    return memberStore(this.#deps, () => this.#deps.connected(id), REQUEST_TIMEOUT_MS);
   }
 
   /** Names the current topology in a request. */

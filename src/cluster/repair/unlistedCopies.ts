@@ -11,14 +11,13 @@ import { FEATURES } from '../../base/clusterVersion.js';
 import { attempt, interrupt, runTask, type Task } from '../../base/task.js';
 import { hasValue, OFFERS, walk } from '../../pipeline/walk.js';
 import { firstRequest } from '../../protocol/requestReader.js';
-import { STATUS } from '../../protocol/status.js';
 import type { Store } from '../../store/store.js';
 import { membersOf } from '../../topology/topology.js';
 import { highestCommonVersion } from '../../topology/versions.js';
 import { incompleteReason } from '../replication/completeness.js';
 import type { LostWrites } from '../replication/lostWrites.js';
 import type { NodeContext } from '../replication/nodeContext.js';
-import { execute, OFFER, purgeFrame, type SendBatch, selectByStatus } from './batches.js';
+import { OFFER, purgeAll, type SendBatch, selectByStatus } from './batches.js';
 import { isAmong, selectByOwners } from './keySelection.js';
 import type { RepairClient } from './repairClient.js';
 
@@ -96,9 +95,7 @@ export class UnlistedCopies {
       const lacked = yield* selectByStatus(sendLocalBatch, frame, (it) => it === OFFER.evicted);
       if (isStopped()) interrupt();
       const values = lacked.filter((offer) => hasValue(firstRequest(offer)));
-      const results = yield* execute(sendBatch, purgeFrame(values));
-      // NOT_FOUND means that the key has been written or removed meanwhile.
-      if (results.some((it) => it !== STATUS.OK && it !== STATUS.NOT_FOUND)) interrupt();
+      yield* purgeAll(sendBatch, values);
     });
   }
 

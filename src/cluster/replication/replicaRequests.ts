@@ -3,6 +3,9 @@
  * replica, and dropping a local copy. Used by quorum reads, repair and cleanup.
  */
 
+import type { Task } from '../../base/task.js';
+import type { SendRequest } from '../../pipeline/scan.js';
+import { ask } from '../../pipeline/walk.js';
 import { requestFrame } from '../../protocol/request.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUS } from '../../protocol/status.js';
@@ -93,6 +96,15 @@ export function decodeReplicaResponse(
     value: body,
     ...(isOversized && { isOversized }),
   };
+}
+
+/** Sends a peek, and returns the copy that it finds, or undefined if it fails. */
+export function* readReplica(
+  send: SendRequest,
+  peek: Uint8Array,
+): Task<ReplicaResponse | undefined> {
+  const response = yield* ask(send, peek);
+  return response && decodeReplicaResponse('', response);
 }
 
 /** Decodes a response body that consists of one u64; undefined for any other length. */

@@ -26,11 +26,7 @@ import { ask, OFFERS, walk } from '../../../pipeline/walk.js';
 import { STATUS } from '../../../protocol/status.js';
 import { LEVEL_ALL } from '../../../protocol/wire.js';
 import type { NodeContext } from '../../replication/nodeContext.js';
-import {
-  decodeReplicaResponse,
-  purgeRequest,
-  quorumPeekRequest,
-} from '../../replication/replicaRequests.js';
+import { purgeRequest, quorumPeekRequest, readReplica } from '../../replication/replicaRequests.js';
 import { TOMBSTONE_GRACE_MS } from '../../replication/replicatedWrite.js';
 import type { ReplicaState } from '../../shared/replicaState.js';
 import { hasOffered, keyOf, selectByStatus, versionOf } from '../batches.js';
@@ -238,14 +234,9 @@ export class StaleReplicaCheck {
   *#dropIfStale(offer: Uint8Array, owners: readonly string[]): Task<boolean> {
     const { view, client, sendLocal } = this.#deps;
     const request = quorumPeekRequest(keyOf(offer), LEVEL_ALL, view.topology?.version ?? 0, false);
-    function* isOn(id: string): Task<boolean | undefined> {
-      const response = yield* ask(client.storeOf(id).send, request);
-      const replica = response && decodeReplicaResponse(id, response);
-      return replica && replica.version !== undefined;
-    }
-    const answers = yield* all(owners.map(isOn));
-    if (owners.length === 0 || answers.includes(true)) return false;
-    if (answers.includes(undefined)) interrupt();
+    const replicas = yield* all(owners.map((id) => readReplica(client.storeOf(id).send, request)));
+    if (owners.length === 0 || replicas.some((it) => it?.version !== undefined)) return false;
+    if (replicas.includes(undefined)) interrupt();
     const { status } = (yield* ask(sendLocal, purgeRequest(keyOf(offer), versionOf(offer)))) ?? {};
     // NOT_FOUND means that the key was overwritten or removed meanwhile.
     if (status !== STATUS.OK && status !== STATUS.NOT_FOUND) interrupt();
