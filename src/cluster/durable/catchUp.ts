@@ -176,8 +176,8 @@ export class CatchUp {
     const claim = this.#window.start(this.#follower.claim(this.#partitions), 0);
     const { preamble, entries } = (yield* claim) ?? interrupt();
     if (entries.length !== this.#partitions.length) interrupt();
-    yield* applyLocally(this.#context, 0, { preamble, entries: [] });
-    if (!this.#isRunning()) interrupt();
+    const status = yield* applyLocally(this.#context, 0, { preamble, entries: [] });
+    if (status !== STATUS.OK || !this.#isRunning()) interrupt();
     this.#replay(entries);
     if (this.#partitions.length > 0) yield* this.#copy();
   }

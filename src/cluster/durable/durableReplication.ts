@@ -12,7 +12,7 @@ import { backoffMs } from '../../base/backoff.js';
 import { coalesce } from '../../base/coalesce.js';
 import * as field from '../../base/fieldCodec.js';
 import { SLOTS } from '../../base/slot.js';
-import { attempt, runTask } from '../../base/task.js';
+import { attempt, runTask, type Task } from '../../base/task.js';
 import type { Timer } from '../../base/timers.js';
 import {
   CONDITION,
@@ -535,12 +535,7 @@ export class DurableReplication {
    * entries, and so fail the last requests of a planned hand-over.
    */
   #havePeersSettled({ settledPeers }: Term): boolean {
-    return askAll(settledPeers, this.#deps.view.livePeerIds, (id, answer) =>
-      runTask(this.#master.followerOf(id).claim([]), (reply) => {
-        answer(reply !== undefined);
-        if (reply !== undefined) this.#stepSoon();
-      }),
-    );
+    return this.#haveAllAnswered(settledPeers, (id) => this.#master.followerOf(id).claim([]));
   }
 
   /**
@@ -548,10 +543,14 @@ export class DurableReplication {
    * owners, and one of two may need none.
    */
   #havePeersChecked(): boolean {
-    return askAll(this.#checkedPeers, this.#deps.view.livePeerIds, (id, answer) =>
-      runTask(this.#stamps.exchange(id), (peer) => {
-        answer(peer !== undefined);
-        if (peer !== undefined) this.#stepSoon();
+    return this.#haveAllAnswered(this.#checkedPeers, (id) => this.#stamps.exchange(id));
+  }
+
+  #haveAllAnswered(answers: Map<string, boolean>, ask: (id: string) => Task<unknown>): boolean {
+    return askAll(answers, this.#deps.view.livePeerIds, (id, answer) =>
+      runTask(ask(id), (reply) => {
+        answer(reply !== undefined);
+        if (reply !== undefined) this.#stepSoon();
       }),
     );
   }

@@ -4,7 +4,7 @@
  */
 import * as field from '../../base/fieldCodec.js';
 import { invariant } from '../../base/invariant.js';
-import { interrupt, suspend, type Task } from '../../base/task.js';
+import { suspend, type Task } from '../../base/task.js';
 import {
   CONDITION,
   inexact,
@@ -129,14 +129,13 @@ export function applyEntries(
   else pipeline.applyBatch(Buffer.concat([preamble, ...entries.map(recordsOf)]), finish, beforeEnd);
 }
 
-/** Like `applyEntries`, but is interrupted if that fails. */
-export function* applyLocally(
+/** `applyEntries` as a task, which returns the status. */
+export function applyLocally(
   { pipeline, logs }: DurableContext,
   claim: number,
   batch: Batch,
-): Task {
-  const status = yield* suspend<number>((done) => applyEntries(pipeline, logs, claim, batch, done));
-  if (status !== STATUS.OK) interrupt();
+): Task<number> {
+  return suspend((done) => applyEntries(pipeline, logs, claim, batch, done));
 }
 
 /**

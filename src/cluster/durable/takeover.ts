@@ -64,7 +64,7 @@ import {
   isSamePosition,
   isWhole,
 } from './partitionLogs.js';
-import { applyEntries, claimAll } from './replicaService.js';
+import { applyLocally, claimAll } from './replicaService.js';
 import type { StampExchange } from './stampExchange.js';
 
 export interface TakeoverOptions {
@@ -392,11 +392,8 @@ export class Takeover {
   }
 
   *#tryToApply(batch: Batch): Task<number> {
-    const { pipeline, logs } = this.#context;
     if (!this.#options.shouldContinue()) interrupt();
-    const status = yield* suspend<number>((done) =>
-      applyEntries(pipeline, logs, this.#claim, batch, done),
-    );
+    const status = yield* applyLocally(this.#context, this.#claim, batch);
     this.isTooLarge ||= status === STATUS.TOO_LARGE;
     return status;
   }
