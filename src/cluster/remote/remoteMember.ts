@@ -182,20 +182,9 @@ export class RemoteMember extends MemberStream {
     return !this.hasBacklog && !this.#needsResync && this.#behindSinceMs === undefined;
   }
 
-  /** Unacknowledged writes, including hints, but not those that are left to a resync. */
-  get lagRecords(): number {
-    return this.sender.lag + this.#deps.hintStore.hints.countFor(this.member.id);
-  }
-
   /** The age of the oldest write that the member has neither applied nor fetched. */
   lagMs(nowMs: number): number {
-    return Math.max(this.#queuedMs(nowMs), nowMs - (this.#behindSinceMs ?? nowMs));
-  }
-
-  /** The age of the oldest queued write or hint. */
-  #queuedMs(nowMs: number): number {
-    const hintAgeMs = this.#deps.hintStore.hints.ageMs(this.member.id, nowMs);
-    return Math.max(this.sender.lagMs(nowMs), hintAgeMs);
+    return Math.max(this.queuedMs(nowMs), nowMs - (this.#behindSinceMs ?? nowMs));
   }
 
   /** Queues a local write. `nowMs` is Unix time. */
@@ -305,7 +294,7 @@ export class RemoteMember extends MemberStream {
   }
 
   #checkBacklog(nowMs: number): void {
-    const queuedMs = this.#queuedMs(nowMs);
+    const queuedMs = this.queuedMs(nowMs);
     if (this.isConnected ? queuedMs > BACKLOG_MS : this.lagRecords > 0) this.#backlogMs = nowMs;
     if (this.#backlogMs === undefined || !this.isConnected) return;
     this.#openGap();

@@ -107,6 +107,17 @@ export abstract class MemberStream {
     else if (nowMs - this.#lastResponseMs > this.#ackTimeoutMs) this.#link.drop();
   }
 
+  /** Unacknowledged writes, including hints, but not those that are left to a repair or resync. */
+  get lagRecords(): number {
+    return this.sender.lag + this.#deps.hintStore.hints.countFor(this.member.id);
+  }
+
+  /** The age of the oldest queued write or hint. `nowMs` is monotonic. */
+  queuedMs(nowMs: number): number {
+    const hintAgeMs = this.#deps.hintStore.hints.ageMs(this.member.id, nowMs);
+    return Math.max(this.sender.lagMs(nowMs), hintAgeMs);
+  }
+
   /** See `Link.silentMs`. */
   protected get silentMs(): number {
     return this.#link.silentMs ?? 0;

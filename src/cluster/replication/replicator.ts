@@ -25,7 +25,7 @@ import { type DurableProgress, FanOut, type FanOutDeps } from './fanOut.js';
 import type { HintBuffer } from './hints/hintBuffer.js';
 import type { LostWrites } from './lostWrites.js';
 import type { NodeContext } from './nodeContext.js';
-import { lagsOf, type PeerLag } from './peerLag.js';
+import type { PeerLag } from './peerLag.js';
 import { PeerState, type PeerStateDeps } from './peerState.js';
 import { ReplicationFailover } from './replicationFailover.js';
 
@@ -125,7 +125,18 @@ export class Replicator {
 
   /** Replication lag per peer, sorted by id. */
   lags(): PeerLag[] {
-    return lagsOf(this.#peers, this.#hints, this.#deps.clock.monotonicMs());
+    const nowMs = this.#deps.clock.monotonicMs();
+    const sorted = [...this.#peers].sort(([a], [b]) => (a < b ? -1 : 1));
+    return sorted.map(([id, peer]) => ({
+      id,
+      connected: peer.sender.connected,
+      ageMs: peer.queuedMs(nowMs),
+      records: peer.lagRecords,
+      hints: this.#hints.countFor(id),
+      hintBytes: this.#hints.bytesFor(id),
+      sentEdits: peer.sender.sentEdits,
+      sentWholeValues: peer.sender.sentWholeValues,
+    }));
   }
 
   /** Whether the store's writes enter the feeds for peers. */
