@@ -18,6 +18,11 @@ export class Fifo<T> {
     return this.#items[this.#head];
   }
 
+  /** Returns the item that has `index` others before it. */
+  at(index: number): T | undefined {
+    return this.#items[this.#head + index];
+  }
+
   /** Removes and returns the first item. */
   shift(): T | undefined {
     const item = this.#items[this.#head];

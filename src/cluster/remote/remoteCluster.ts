@@ -16,6 +16,7 @@ import type { FeedReader } from '../../store/feedReader.js';
 import type { Store } from '../../store/store.js';
 import { type Member, membersOf, type Topology } from '../../topology/topology.js';
 import { ClusterView } from '../../topology/view.js';
+import { throttledWarning } from '../discovery/provider.js';
 import { isAmong, selectByOwners } from '../repair/keySelection.js';
 import { ReadNotifier } from '../repair/readNotifier.js';
 import { memberStore } from '../repair/repairClient.js';
@@ -70,7 +71,6 @@ export interface RemoteReport {
   readonly contact?: Contact | undefined;
 }
 
-const REJECTION_LOG_INTERVAL_MS = 60_000;
 /** The last writes before a crash are the newest, so a resync within this time still finds them. */
 const CRASH_RESYNC_MS = 10_000;
 /** A link that holds a copy back for longer is dropped. */
@@ -107,7 +107,7 @@ export class RemoteCluster {
   /** The whole values that were sent to former members. */
   #formerWholeValues = 0;
   #rejectedWrites = 0;
-  #rejectionLoggedMs = Number.NEGATIVE_INFINITY;
+  readonly #warnOfRejection: ReturnType<typeof throttledWarning>;
   #wasSeparated = false;
   #distrustedUntilMs = 0;
   /** The peers that may hold a backlog for the remote cluster, with their instance ids. */
@@ -120,6 +120,7 @@ export class RemoteCluster {
   constructor(deps: RemoteClusterDeps) {
     this.#deps = deps;
     this.#limits = dividedOutboxLimits(deps.queueBytes, () => this.#memberCount);
+    this.#warnOfRejection = throttledWarning({ log: deps.log, runtime: deps });
     this.#lastContact = new RemoteContacts(deps);
     this.#gaps = new Gaps(deps, this.#lastContact.contact?.timeMs ?? 0);
     this.#gaps.flush();
@@ -318,14 +319,11 @@ export class RemoteCluster {
   }
 
   #onRejected(peer: string, status: number): void {
-    const { name: remote, clock, log } = this.#deps;
     this.#rejectedWrites++;
-    if (clock.monotonicMs() - this.#rejectionLoggedMs < REJECTION_LOG_INTERVAL_MS) return;
-    this.#rejectionLoggedMs = clock.monotonicMs();
     const cause =
       status === STATUS.TOO_LARGE ? ': the value exceeds its max-value and its spare memory' : '';
     const message = `a remote cluster permanently rejected a replicated write${cause}`;
-    log.warn({ remote, peer, status }, message);
+    this.#warnOfRejection({ remote: this.#deps.name, peer, status }, message);
   }
 
   /**

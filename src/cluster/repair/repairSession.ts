@@ -12,6 +12,7 @@
  * announced. Nothing relies on that part, so it leaves out live writes, and its work is limited.
  */
 
+import { backoffMs } from '../../base/backoff.js';
 import { invariant } from '../../base/invariant.js';
 import { shareBefore } from '../../base/numericCursor.js';
 import { attempt, interrupt, pause, type Task } from '../../base/task.js';
@@ -215,7 +216,7 @@ export class RepairSession {
       if (client.topology.topologyVersion !== this.#topology.topologyVersion) break;
       const tree = trees.get(cutoffMs, this.#isPeriodic);
       if (tree !== undefined) return tree;
-      yield* pause(timers, pollDelayMs(polls));
+      yield* pause(timers, backoffMs(polls, POLL_MS.min, POLL_MS.max));
     }
     return interrupt();
   }
@@ -289,13 +290,10 @@ export class RepairSession {
       const response = yield* client.request<Kind>(peer, request);
       if (response === 'rejected' || !shouldContinue()) break;
       failures = response === undefined ? failures + 1 : 0;
-      if (response === 'pending') yield* pause(timers, pollDelayMs(polls++));
+      if (response === 'pending')
+        yield* pause(timers, backoffMs(polls++, POLL_MS.min, POLL_MS.max));
       else if (response !== undefined) return response;
     }
     return interrupt();
   }
-}
-
-function pollDelayMs(polls: number): number {
-  return Math.min(POLL_MS.min * 2 ** polls, POLL_MS.max);
 }

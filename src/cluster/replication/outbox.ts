@@ -10,6 +10,7 @@
  * does not affect the others. Beyond the capacity the oldest records are dropped and returned to
  * the caller, which stores them as hints.
  */
+import { Fifo } from '../../base/fifo.js';
 import { invariant } from '../../base/invariant.js';
 
 /** Maximum bytes in flight (`window`) and queued in total (`capacity`). */
@@ -18,13 +19,10 @@ export interface OutboxLimits {
   readonly capacity: number;
 }
 
-const EMPTY = new Uint8Array(0);
-
 export class Outbox {
   readonly #limits: OutboxLimits;
-  /** The records from `base` on, preceded by `#head` cleared elements. */
-  #records: Uint8Array[] = [];
-  #head = 0;
+  /** The records from `base` on. */
+  readonly #records = new Fifo<Uint8Array>();
   #base = 1;
   #sent = 1;
   #inFlightBytes = 0;
@@ -42,7 +40,7 @@ export class Outbox {
 
   /** Number of unacknowledged records. */
   get lag(): number {
-    return this.#records.length - this.#head;
+    return this.#records.length;
   }
 
   get hasUnsent(): boolean {
@@ -85,7 +83,7 @@ export class Outbox {
 
   at(position: number): Uint8Array {
     invariant(position >= this.#base && position < this.end, 'only a queued record is read');
-    return this.#records[this.#head + position - this.#base] as Uint8Array;
+    return this.#records.at(position - this.#base) as Uint8Array;
   }
 
   /** Frees all records below `position`. */
@@ -94,7 +92,7 @@ export class Outbox {
       const { length } = this.at(this.#base);
       this.#queuedBytes -= length;
       if (this.#base < this.#sent) this.#inFlightBytes -= length;
-      this.#records[this.#head++] = EMPTY;
+      this.#records.shift();
     }
     this.#sent = Math.max(this.#sent, position);
     invariant(this.lag > 0 || this.#queuedBytes === 0, 'an empty outbox counts no bytes');
@@ -102,9 +100,6 @@ export class Outbox {
       this.#sent > this.#base || this.#inFlightBytes === 0,
       'only records in flight use the window',
     );
-    if (this.#head < 1024 || 2 * this.#head < this.#records.length) return;
-    this.#records = this.#records.slice(this.#head);
-    this.#head = 0;
   }
 
   /** Frees all records without reporting them as dropped. */
