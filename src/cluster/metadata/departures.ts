@@ -7,11 +7,10 @@
  * members ignore its requests. That list lasts for as long as any node runs. A node changes only
  * its own entry, and does so again if a concurrent change has won.
  */
-import { join } from 'node:path';
 import { messageOf } from '../../base/errors.js';
 import type { Logger } from '../../base/logger.js';
 import type { Random } from '../../base/random.js';
-import { replaceFile } from '../../persistence/disk/atomicFile.js';
+import { removeFile, replaceFile } from '../../persistence/disk/atomicFile.js';
 import type { Device } from '../../persistence/disk/device.js';
 import { readText, textBytes } from '../../protocol/text.js';
 import type { Gossip } from '../membership/gossip.js';
@@ -76,10 +75,7 @@ export class Departures {
     const { device, folder } = disk;
     try {
       if (hasLeft) replaceFile(device, folder, FILE_NAME, new Uint8Array(0));
-      else {
-        device.remove(join(folder, FILE_NAME));
-        device.syncFolder(folder);
-      }
+      else removeFile(device, folder, FILE_NAME);
     } catch (error) {
       // A node with a broken disk must still be able to leave.
       log?.warn({ hasLeft, reason: messageOf(error) }, `cannot update the file ${FILE_NAME}`);

@@ -2,7 +2,7 @@
  * Stores a `ClearBaseline` as one line of text in the data directory. A corrupt file reads as
  * absent, so that no clear spreads by mistake.
  */
-import { join } from 'node:path';
+import { removeFile } from '../../persistence/disk/atomicFile.js';
 import type { Device } from '../../persistence/disk/device.js';
 import { readLine, writeLine } from '../../persistence/disk/lineFile.js';
 import type { ClearBaselineStore } from './clusterClear.js';
@@ -17,12 +17,9 @@ export function clearBaselineFile(device: Device, folder: string): ClearBaseline
       return cluster === undefined ? undefined : { cluster, version: BigInt(version) };
     },
     save(baseline) {
-      if (baseline !== undefined) {
+      if (baseline !== undefined)
         writeLine(device, folder, FILE_NAME, `${baseline.cluster} ${baseline.version}`);
-      } else if (device.list(folder).includes(FILE_NAME)) {
-        device.remove(join(folder, FILE_NAME));
-        device.syncFolder(folder);
-      }
+      else if (device.list(folder).includes(FILE_NAME)) removeFile(device, folder, FILE_NAME);
     },
   };
 }

@@ -6,9 +6,9 @@
  * An orderly stop turns all queues into hints, and saves the times in `cluster.undelivered`. A
  * start removes that file, so that its absence stands for a crash.
  */
-import { join } from 'node:path';
 import type { Clock } from '../../base/clock.js';
 import { versionTimeMs } from '../../base/versionTime.js';
+import { removeFile } from '../../persistence/disk/atomicFile.js';
 import type { Device } from '../../persistence/disk/device.js';
 import { readLine, writeLine } from '../../persistence/disk/lineFile.js';
 import type { Store } from '../../store/store.js';
@@ -82,8 +82,7 @@ export function lossTimesFile(device: Device, folder: string): LossTimesStore {
     take() {
       const line = readLine(device, folder, FILE_NAME);
       if (line === undefined) return undefined;
-      device.remove(join(folder, FILE_NAME));
-      device.syncFolder(folder);
+      removeFile(device, folder, FILE_NAME);
       if (!LINE.test(line)) return undefined;
       const [all, ...peers] = line.split(' ');
       const byPeer = peers

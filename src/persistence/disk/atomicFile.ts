@@ -25,6 +25,12 @@ export function replaceFile(
   device.syncFolder(folder);
 }
 
+/** Removes a file, which must exist. Once this returns, it stays removed after a power loss. */
+export function removeFile(device: Device, folder: string, name: string): void {
+  device.remove(join(folder, name));
+  device.syncFolder(folder);
+}
+
 /**
  * Holds space for the next `replaceFile`, which frees it when it truncates the temporary file.
  * Calls back also after a failure, which only leaves less space.

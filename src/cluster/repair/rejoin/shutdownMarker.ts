@@ -2,8 +2,7 @@
  * The unclean-shutdown marker: a file, `cluster.gap`, that exists while the data directory may be
  * missing acknowledged writes.
  */
-import { join } from 'node:path';
-import { replaceFile } from '../../../persistence/disk/atomicFile.js';
+import { removeFile, replaceFile } from '../../../persistence/disk/atomicFile.js';
 import type { Device } from '../../../persistence/disk/device.js';
 import { UNCLEAN_SHUTDOWN_MARKER } from '../../../persistence/disk/fileNames.js';
 import { isAbandoned } from '../../../persistence/wal/abandonedLog.js';
@@ -23,10 +22,7 @@ export function shutdownMarkerFile(
     save(unclean) {
       if (unclean === exists()) return;
       if (unclean) replaceFile(device, folder, UNCLEAN_SHUTDOWN_MARKER, new Uint8Array(0));
-      else {
-        device.remove(join(folder, UNCLEAN_SHUTDOWN_MARKER));
-        device.syncFolder(folder);
-      }
+      else removeFile(device, folder, UNCLEAN_SHUTDOWN_MARKER);
     },
   };
 }
