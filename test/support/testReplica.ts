@@ -3,6 +3,7 @@
 import { expect } from 'vitest';
 import { systemClock } from '../../src/base/clock.js';
 import { NO_CLEARS } from '../../src/base/databases.js';
+import { decodeIfValid, encode } from '../../src/base/fieldCodec.js';
 import { ignore } from '../../src/base/ignore.js';
 import { runTask, type Task } from '../../src/base/task.js';
 import { systemTimers } from '../../src/base/timers.js';
@@ -14,10 +15,7 @@ import {
 import { HashTreeCache } from '../../src/cluster/repair/hashTreeCache.js';
 import { RepairClient } from '../../src/cluster/repair/repairClient.js';
 import { handleRepairRequest } from '../../src/cluster/repair/repairHandler.js';
-import {
-  decodeRepairRequest,
-  encodeRepairResponse,
-} from '../../src/cluster/repair/repairMessage.js';
+import { requestCodec, responseCodec } from '../../src/cluster/repair/repairMessage.js';
 import {
   type RepairReport,
   RepairSession,
@@ -91,7 +89,7 @@ export class TestReplica {
   }
 
   readonly handler: RpcHandler = (from, body, reply) => {
-    const request = decodeRepairRequest(body) ?? expect.fail();
+    const request = decodeIfValid(requestCodec, body) ?? expect.fail();
     const deps = {
       ...this.#deps,
       checkpoints: { of: () => undefined },
@@ -102,7 +100,7 @@ export class TestReplica {
       deletionHorizonMs: () => this.rig.nowMs,
       clearVersions: () => this.#clearVersions,
     };
-    reply(encodeRepairResponse(request.kind, handleRepairRequest(deps, from, request)));
+    reply(encode(responseCodec(request.kind), handleRepairRequest(deps, from, request)));
   };
 
   readonly send: SendRequest = (request, callback) => {

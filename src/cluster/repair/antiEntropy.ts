@@ -14,6 +14,7 @@
  * the rebalancer needs (`operations.ts`). All of these leave durable databases to their masters.
  */
 import { createHash } from 'node:crypto';
+import { decodeIfValid, encode } from '../../base/fieldCodec.js';
 import type { Runtime } from '../../base/runtime.js';
 import { attempt, interrupt, runTask, type Task } from '../../base/task.js';
 import { selectsNothing } from '../../pipeline/walk.js';
@@ -31,7 +32,7 @@ import { RepairRecord } from './rejoin/repairRecord.js';
 import { StaleReplicaCheck, type StaleReplicaCheckDeps } from './rejoin/staleReplicaCheck.js';
 import { RepairClient, type RepairClientDeps } from './repairClient.js';
 import { handleRepairRequest, type RepairHandlerDeps } from './repairHandler.js';
-import { decodeRepairRequest, encodeRepairResponse } from './repairMessage.js';
+import { requestCodec, responseCodec } from './repairMessage.js';
 import type { RepairReport } from './repairSession.js';
 import { RepairStats } from './repairStats.js';
 
@@ -178,9 +179,9 @@ export class RepairScheduler {
         isEmpty && progress.replicaState.mayHaveLostWrites ? 0 : this.staleCheck.deletionHorizonMs,
     };
     rpc.serve(RPC_TOPICS.replication, (from, body, reply) => {
-      const request = decodeRepairRequest(body);
+      const request = decodeIfValid(requestCodec, body);
       if (request !== undefined && !this.#stopped)
-        reply(encodeRepairResponse(request.kind, handleRepairRequest(deps, from, request)));
+        reply(encode(responseCodec(request.kind), handleRepairRequest(deps, from, request)));
     });
   }
 

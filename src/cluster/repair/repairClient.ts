@@ -1,5 +1,6 @@
 /** The client side of the repair protocol (`repairMessage.ts`), and requests to peers' stores. */
 
+import { decodeIfValid, encode } from '../../base/fieldCodec.js';
 import { interrupt, suspend, type Task } from '../../base/task.js';
 import { ask } from '../../pipeline/walk.js';
 import type { Watermark } from '../../protocol/sessionToken.js';
@@ -14,12 +15,12 @@ import type { Forwarder } from '../transport/forwarder.js';
 import { RPC_TOPICS, type Rpc } from '../transport/rpc.js';
 import type { StoreLink } from './batches.js';
 import {
-  decodeRepairResponse,
-  encodeRepairRequest,
   type RepairKind,
   type RepairRequest,
   type RepairResponse,
   type RepairResult,
+  requestCodec,
+  responseCodec,
 } from './repairMessage.js';
 import type { RepairStats } from './repairStats.js';
 
@@ -87,12 +88,12 @@ export class RepairClient {
     request: RepairRequest & { kind: Kind },
   ): Task<RepairResponse<Kind> | undefined> {
     const { rpc, stats } = this.#deps;
-    const body = encodeRepairRequest(request);
+    const body = encode(requestCodec, request);
     const response = yield* suspend<Uint8Array | undefined>((resume) => {
       rpc.request(id, RPC_TOPICS.replication, body, TIMEOUT_MS, resume);
     });
     if ('cutoffMs' in request) stats.digestBytes += body.length + (response?.length ?? 0);
-    return response && decodeRepairResponse<Kind>(request.kind, response);
+    return decodeIfValid(responseCodec<Kind>(request.kind), response);
   }
 
   /** Is interrupted unless the peer responds, and both nodes have the same topology throughout. */

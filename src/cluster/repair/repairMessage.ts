@@ -95,14 +95,16 @@ const RESULTS = {
 export const KINDS = Object.keys(REQUESTS);
 export const OUTCOMES = ['rejected', 'pending', 'ok'] as const;
 
-const requestCodec = field.union('kind', REQUESTS);
+export const requestCodec = field.union('kind', REQUESTS);
 export type RepairRequest = field.ValueOf<typeof requestCodec>;
 export type RepairKind = RepairRequest['kind'];
 export type RepairResult<Kind extends RepairKind> = field.ValueOf<(typeof RESULTS)[Kind]>;
 /** `pending` means that the tree is still being built. */
 export type RepairResponse<Kind extends RepairKind> = RepairResult<Kind> | 'rejected' | 'pending';
 
-function responseCodec<Kind extends RepairKind>(kind: Kind): field.Codec<RepairResponse<Kind>> {
+export function responseCodec<Kind extends RepairKind>(
+  kind: Kind,
+): field.Codec<RepairResponse<Kind>> {
   const outcomes = field.oneOf(OUTCOMES);
   const results = RESULTS[kind] as field.Codec<RepairResult<Kind>>;
   return {
@@ -116,28 +118,4 @@ function responseCodec<Kind extends RepairKind>(kind: Kind): field.Codec<RepairR
       return outcome === 'ok' ? results.read(from) : outcome;
     },
   };
-}
-
-export function encodeRepairRequest(request: RepairRequest): Uint8Array {
-  return field.encode(requestCodec, request);
-}
-
-/** Returns undefined if the request is malformed. */
-export function decodeRepairRequest(bytes: Uint8Array): RepairRequest | undefined {
-  return field.decodeIfValid(requestCodec, bytes);
-}
-
-export function encodeRepairResponse<Kind extends RepairKind>(
-  kind: Kind,
-  response: RepairResponse<Kind>,
-): Uint8Array {
-  return field.encode(responseCodec(kind), response);
-}
-
-/** Returns undefined if the response is malformed. */
-export function decodeRepairResponse<Kind extends RepairKind>(
-  kind: Kind,
-  bytes: Uint8Array,
-): RepairResponse<Kind> | undefined {
-  return field.decodeIfValid(responseCodec(kind), bytes);
 }

@@ -3,12 +3,13 @@
 import { once } from 'node:events';
 import { Worker } from 'node:worker_threads';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { decodeIfValid } from '../../../src/base/fieldCodec.js';
 import { ignore } from '../../../src/base/ignore.js';
 import { seededRandom } from '../../../src/base/random.js';
 import { DataPlane } from '../../../src/cluster/dataPlane.js';
 import type { RemoteClusters } from '../../../src/cluster/remote/remoteClusters.js';
 import { ClusterClear } from '../../../src/cluster/repair/clusterClear.js';
-import { decodeRepairRequest } from '../../../src/cluster/repair/repairMessage.js';
+import { requestCodec } from '../../../src/cluster/repair/repairMessage.js';
 import { OUTBOX_LIMITS } from '../../../src/cluster/replication/peerState.js';
 import { applyClockChecks } from '../../../src/cluster/requests/clockChecks.js';
 import { ReplicationProgress } from '../../../src/cluster/shared/replicationProgress.js';
@@ -120,7 +121,7 @@ function open(
     rpc: {
       serve: ignore,
       request: (id, _topic, body) => {
-        if (decodeRepairRequest(body)?.kind === 'repair') asked.push(id);
+        if (decodeIfValid(requestCodec, body)?.kind === 'repair') asked.push(id);
       },
     },
     links: WORKING_LINKS,

@@ -2,11 +2,12 @@
 
 import { describe, expect, test, vi } from 'vitest';
 import { NO_CLEARS } from '../../../../src/base/databases.js';
+import { decodeIfValid } from '../../../../src/base/fieldCodec.js';
 import { seededRandom } from '../../../../src/base/random.js';
 import { systemTimers } from '../../../../src/base/timers.js';
 import { RepairScheduler } from '../../../../src/cluster/repair/antiEntropy.js';
 import { GRADE } from '../../../../src/cluster/repair/rejoin/repairRecord.js';
-import { decodeRepairRequest } from '../../../../src/cluster/repair/repairMessage.js';
+import { requestCodec } from '../../../../src/cluster/repair/repairMessage.js';
 import { watermarkResponse } from '../../../../src/cluster/replication/watermarkCheck.js';
 import { ReplicationProgress } from '../../../../src/cluster/shared/replicationProgress.js';
 import type { Rpc } from '../../../../src/cluster/transport/rpc.js';
@@ -106,7 +107,7 @@ class Fixture {
     return {
       serve: () => {},
       request: (_, __, body, ___, callback) => {
-        this.beforeRequest(decodeRepairRequest(body)?.kind);
+        this.beforeRequest(decodeIfValid(requestCodec, body)?.kind);
         systemTimers.soon(() => this.b.handler('a', body, callback));
       },
     };

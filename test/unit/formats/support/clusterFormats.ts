@@ -1,6 +1,6 @@
 /** The topology, and the binary bodies of the RPC between nodes. */
 
-import { type Codec, decode, encode } from '../../../../src/base/fieldCodec.js';
+import { type Codec, decode, decodeIfValid, encode } from '../../../../src/base/fieldCodec.js';
 import {
   claimCodec,
   decodeBatch,
@@ -71,13 +71,16 @@ const TREE = {
   isPeriodic: true,
 };
 
+const encodeRepairRequest = (it: repair.RepairRequest) => encode(repair.requestCodec, it);
+const decodeRepairRequest = (bytes: Uint8Array) => decodeIfValid(repair.requestCodec, bytes);
+
 function repairResponse<Kind extends repair.RepairKind>(
   kind: Kind,
   value: repair.RepairResponse<Kind>,
 ) {
   return sample(
-    (it: typeof value) => repair.encodeRepairResponse(kind, it),
-    (bytes) => repair.decodeRepairResponse(kind, bytes),
+    (it: typeof value) => encode(repair.responseCodec(kind), it),
+    (bytes) => decodeIfValid(repair.responseCodec(kind), bytes),
     value,
   );
 }
@@ -215,7 +218,7 @@ export const CLUSTER_FORMATS: readonly Format[] = [
   {
     name: 'repair-requests',
     kinds: repair.KINDS,
-    samples: samples(repair.encodeRepairRequest, repair.decodeRepairRequest, {
+    samples: samples(encodeRepairRequest, decodeRepairRequest, {
       status: { kind: 'status', cluster: CLUSTER, topologyVersion: 7, run: CLUSTER },
       groups: { kind: 'groups', ...TREE, mask: Uint8Array.of(5) },
       leaves: { kind: 'leaves', ...TREE, groups: [1, 127] },
