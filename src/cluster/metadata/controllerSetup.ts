@@ -25,20 +25,24 @@ import { bootstrapFor, ignoredSettings } from './bootstrap.js';
 import { Controller, type ControllerDeps } from './controller.js';
 import { decodeHardState, type HardState } from './hardState.js';
 import type { HardStateStore } from './metadataService.js';
+import type { ReconcilePolicy } from './reconcile.js';
 import { startingVersion } from './startingVersion.js';
 import { readStateFile, StateFileCorruptError, stateFile, volatileStore } from './stateFile.js';
 
 export interface ControllerSetupDeps
   extends Pick<
-    ControllerDeps,
-    | 'gossip'
-    | 'durableDatabases'
-    | 'holdsStrongKeys'
-    | 'isNameDisputed'
-    | 'joinCheck'
-    | 'onUnconfirmed'
-    | 'unreachable'
-  > {
+      ControllerDeps,
+      | 'gossip'
+      | 'durableDatabases'
+      | 'holdsStrongKeys'
+      | 'isNameDisputed'
+      | 'joinCheck'
+      | 'onEmptyState'
+      | 'onFailure'
+      | 'onUnconfirmed'
+      | 'unreachable'
+    >,
+    Omit<ReconcilePolicy, 'replaceAfterMs'> {
   readonly config: Config;
   readonly runtime: Runtime;
   /** Replaces the state file in the data directory. */
@@ -49,16 +53,8 @@ export interface ControllerSetupDeps
   readonly view: ClusterView;
   /** Called before any thread has the topology. */
   readonly beforeTopology: (topology: Topology) => void;
-  /** Metadata consensus has stopped because of a fatal error. */
-  readonly onFailure: (error: Error) => void;
-  /** The node has no state for its cluster, so any data it once held may be lost. */
-  readonly onEmptyState: () => void;
   /** Called when the reason why the node has no cluster changes. */
   readonly onWaitReason: (reason: string) => void;
-  /** See `ReconcilePolicy`. */
-  readonly hasLostState: (id: string) => boolean;
-  /** Whether a member's disk keeps it from taking writes. */
-  readonly isReadOnly: (id: string) => boolean;
 }
 
 /** The configured seeds or, without any, this node alone. */

@@ -7,21 +7,17 @@
  * always cover a complete window under the current topology.
  */
 import { ConditionalTimer } from '../../base/conditionalTimer.js';
-import type { Runtime } from '../../base/runtime.js';
 import { pause, runTask, type Task } from '../../base/task.js';
-import { entriesOf, readScanPage, type SendRequest } from '../../pipeline/scan.js';
+import { entriesOf, readScanPage } from '../../pipeline/scan.js';
 import { ask } from '../../pipeline/walk.js';
-import type { ClusterView } from '../../topology/view.js';
+import type { NodeContext } from '../replication/nodeContext.js';
 import { peekRequest } from '../replication/replicaRequests.js';
 import { estimateLoads, type NodeLoads, type StoreSample } from './rangeLoad.js';
 import type { RequestSampleReader } from './requestSampler.js';
 import type { WeightedKey } from './splitPoint.js';
 
-export interface RangeReporterDeps extends Runtime {
-  readonly view: ClusterView;
+export interface RangeReporterDeps extends Omit<NodeContext, 'log' | 'progress'> {
   readonly requestSamples: Pick<RequestSampleReader, 'take'>;
-  /** Sends a request to the local store. */
-  readonly sendLocal: SendRequest;
   /** The number of keys on this node. */
   readonly items: () => number;
 }

@@ -13,7 +13,6 @@
 import { ConditionalTimer } from '../../base/conditionalTimer.js';
 import { databasesIn } from '../../base/databases.js';
 import { attempt, pause, runTask, type Task } from '../../base/task.js';
-import type { SendRequest } from '../../pipeline/scan.js';
 import { hasValue, OFFERS, readWalkPage } from '../../pipeline/walk.js';
 import { RequestReader } from '../../protocol/requestReader.js';
 import type { Store } from '../../store/store.js';
@@ -23,12 +22,10 @@ import type { Controller } from '../metadata/controller.js';
 import type { NodeContext } from '../replication/nodeContext.js';
 import type { AdminRpc, ClusterMethods } from '../transport/adminRpc.js';
 
-export interface UnshardingDeps
-  extends Pick<NodeContext, 'clock' | 'timers' | 'view' | 'progress'> {
+export interface UnshardingDeps extends Omit<NodeContext, 'random' | 'log'> {
   readonly rpc: AdminRpc;
   readonly store: Pick<Store, 'setReadOnlyDatabases' | 'stats'>;
   readonly durable: () => Pick<DurableReplication, 'hasDeliveredEarlierTerms'> | undefined;
-  readonly sendLocal: SendRequest;
   /** A thread reports a version once it has executed the requests that it had accepted before. */
   readonly minThreadVersion: () => number;
   readonly controller: Pick<Controller, 'isActive' | 'metadata'>;

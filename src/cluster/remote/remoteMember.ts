@@ -9,7 +9,6 @@
  * therefore resync after a backlog, which brings the newer value back from the other cluster.
  */
 import { endpointOf } from '../../base/hosts.js';
-import type { Logger } from '../../base/logger.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUS } from '../../protocol/status.js';
 import { OP_CHECK_RESYNC, OP_RESYNC, OP_WATCH_TOPOLOGY, OP_WITHHOLD } from '../../protocol/wire.js';
@@ -17,20 +16,15 @@ import type { Member } from '../../topology/topology.js';
 import { MemberStream, type MemberStreamDeps } from '../replication/memberStream.js';
 import type { OutboxLimits } from '../replication/outbox.js';
 import type { FeedRecord } from '../replication/replicatedWrite.js';
-import type { LinkFactory } from '../transport/peerLink.js';
 import type { Doubt } from './forgetting.js';
 import type { Gaps } from './gaps.js';
 import { resyncBitOf } from './resyncRequest.js';
-import type { TopologyWatch } from './topologyWatch.js';
+import type { TopologyWatch, TopologyWatchDeps } from './topologyWatch.js';
 import { WITHHOLD_INTERVAL_MS, withholdRequest } from './withholdRequest.js';
 
-export interface RemoteMemberDeps extends MemberStreamDeps {
-  /** The name of the remote cluster. */
-  readonly name: string;
-  readonly log: Logger;
-  readonly makeLink: LinkFactory;
-  /** The client name of the link. */
-  readonly linkName: string;
+export interface RemoteMemberDeps
+  extends MemberStreamDeps,
+    Pick<TopologyWatchDeps, 'name' | 'log' | 'makeLink' | 'linkName'> {
   readonly limits: OutboxLimits;
   readonly gaps: Gaps;
   readonly topologyWatch: Pick<TopologyWatch, 'onUp' | 'onDown' | 'onResponse' | 'onKeyRejected'>;

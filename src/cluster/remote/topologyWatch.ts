@@ -20,6 +20,7 @@ export interface TopologyWatchDeps extends Runtime, Pick<RemoteConfig, 'name' | 
   readonly log: Logger;
   readonly credentials: PeerCredentials;
   readonly makeLink: LinkFactory;
+  /** The client name of the links. */
   readonly linkName: string;
   readonly onTopology: (topology: Topology) => void;
 }

@@ -23,20 +23,7 @@ import type { TransferStep } from './transfer.js';
 import { TransferProgress } from './transferProgress.js';
 
 export interface RepairOperationsDeps extends Omit<NodeContext, 'random'> {
-  readonly store: Pick<
-    Store,
-    | 'arenas'
-    | 'stats'
-    | 'takeCheckpoint'
-    | 'hasEvicted'
-    | 'canQuotaRefuse'
-    | 'highestEvictedVersion'
-    | 'markEvicted'
-    | 'hasEvictedEarly'
-    | 'watermarks'
-    | 'adoptWatermarks'
-    | 'geometry'
-  >;
+  readonly store: Store;
   readonly sendLocalBatch: SendBatch;
   /** While this is true, the store would reject a peer's older keys, so none are fetched. */
   readonly hasLocalClears?: () => boolean;
