@@ -54,6 +54,8 @@ interface Case {
   readonly call?: (key: string) => string;
 }
 
+const READ_ANY_KEY = 'read for any key';
+
 /** Also a register without siblings. */
 const NO_CONTEXT = Uint8Array.of(0, 0);
 
@@ -117,6 +119,7 @@ const COMMAND_CASES: Readonly<Record<string, readonly Case[]>> = {
   // It has no key and several responses, and so a test of its own.
   changes: [],
   sync_changes: [{ needs: '' }],
+  sync_evictions: [{ needs: READ_ANY_KEY }],
   txn: [
     { needs: 'write', transaction: (key) => ({ onSuccess: [{ op: 'set', key, value: '1' }] }) },
     { needs: 'read write', transaction: (key) => ({ onFailure: [{ op: 'incr', key }] }) },
@@ -220,6 +223,7 @@ const jsonBodies = (key: string): Record<string, object> => ({
 
 function isGranted(role: string, key: number, needs: string): boolean {
   const granted = GRANTED[role] ?? [];
+  if (needs === READ_ANY_KEY) return granted.some((it) => it.includes('read'));
   return needs.split(' ').every((category) => granted[key]?.includes(category));
 }
 

@@ -25,6 +25,7 @@ import {
   OP_PUBLISH,
   OP_SCAN,
   OP_SET,
+  OP_SYNC_EVICTIONS,
   OP_TXN,
   SIZE_AT,
 } from '../../protocol/wire.js';
@@ -171,7 +172,8 @@ function filter(
     from = end;
     // Like the core, report an invalid request before a missing permission.
     const isStrong = reader.namespace === NAMESPACE_STRONG;
-    const syntax = isPubSub(opcode) || isWatch(opcode) ? commandOf(opcode) : undefined;
+    const isClientService = isPubSub(opcode) || isWatch(opcode) || opcode === OP_SYNC_EVICTIONS;
+    const syntax = isClientService ? commandOf(opcode) : undefined;
     const invalid = isStrong ? validateStrongRequest(frame, reader) : reader.validate(syntax);
     responses.push(responseMessage({ id, opcode, status: invalid || refusal }));
     if (responses.length === RESPONSES_PER_MESSAGE)

@@ -75,6 +75,7 @@ export const CASES: Readonly<Record<string, (keys: Keys, token: string) => Case[
   unwatch: () => [{ key: 'none' }],
   changes: () => [{}],
   sync_changes: () => [{}],
+  sync_evictions: () => [{}],
   txn: (keys) => [
     transactionRequest({ onSuccess: [{ op: 'set', key: keys.absent(), value: '1' }] }),
   ],
