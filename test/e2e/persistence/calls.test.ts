@@ -1,5 +1,8 @@
 /** CALL requests with the data log, the disk tier, replication and access control. */
+import { rmSync } from 'node:fs';
+import { join } from 'node:path';
 import { expect, it } from 'vitest';
+import { RESIDENT_SET } from '../../../src/persistence/disk/fileNames.js';
 import { LEVEL_QUORUM } from '../../../src/protocol/wire.js';
 import { callRequest, outcomeOf, sendCall } from '../../support/calls.js';
 import { useTempDir } from '../../support/tempDir.js';
@@ -67,6 +70,8 @@ it('what a command found evicted does not return with more memory', async () => 
   }
   for (const [, removal] of cases) expect(await sendCall(socket, removal)).toMatch(/^(:0|\$-1)$/);
   await server.stop('SIGKILL');
+  // A resident set would keep all evicted keys out, whatever the log says.
+  rmSync(join(temp.dataDir, RESIDENT_SET), { force: true });
   const [, after] = await startDurable('--memory', '128mb', '--max-value', '64kb');
   expect(await sendCall(after, 'exists a b c d e f g', 'exists untouched')).toBe(':0 :1');
 });

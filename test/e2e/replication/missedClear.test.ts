@@ -32,9 +32,10 @@ it.each(STRATEGIES)(
     const [a, b, c] = cluster.abc;
     await cluster.waitUntilReady();
     await expect.poll(() => statusesOf((key) => cluster.put(0, key, key, 'all'))).toEqual([204]);
+    // A node that learns of its removal stays out, so c is down by then.
+    await c.stop('SIGTERM');
     await fetch(`${a.httpUrl}/cache/cluster/nodes/c?force`, { method: 'DELETE' });
     await waitForMembers([0, 1]);
-    await c.stop('SIGTERM');
     const client = connect(a.url);
     await client.clear();
     await client.close();

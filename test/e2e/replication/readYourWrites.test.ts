@@ -1,6 +1,6 @@
 /**
  * Read-your-writes sessions on three nodes. Replication lag is induced by writing a small value
- * while a large one is still being replicated.
+ * behind a large one, while the other nodes are frozen.
  */
 
 import { execFile } from 'node:child_process';
@@ -75,14 +75,16 @@ describe('read-your-writes', () => {
     const [a, b, c] = cluster.abc;
     let stale = 0;
     for (let round = 0; round < 100 && (round < 10 || stale === 0); round++) {
-      const long = put(a, 'long', LONG);
+      await Promise.all([b.freeze(), c.freeze()]);
+      expect((await put(a, 'long', LONG)).status).toBe(204);
       const reply = await put(a, 'short', `round ${round}`, 'new');
       expect(reply.status).toBe(204);
       const token = reply.headers.get('orlop-session') ?? '';
-      const [plain, mine] = await Promise.all([get(c, 'short'), get(b, 'short', token)]);
+      const reads = Promise.all([get(c, 'short'), get(b, 'short', token)]);
+      for (const { process } of [b, c]) process.kill('SIGCONT');
+      const [plain, mine] = await reads;
       if (plain !== `round ${round}`) stale++;
       expect(mine).toBe(`round ${round}`);
-      expect((await long).status).toBe(204);
     }
     // Control: some reads without a session must be stale, or the test proves nothing.
     expect(stale).toBeGreaterThan(0);
