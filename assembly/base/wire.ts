@@ -72,6 +72,8 @@ export const FLAG_WITH_LEASES: u32 = FLAG_TOMBSTONE;
 export const FLAG_NO_VALUE: u32 = 1 << 14;
 /** The same bit in a SCAN. */
 export const FLAG_WITH_RANK: u32 = FLAG_NO_VALUE;
+/** The same bit in a PURGE: the item counts as evicted. */
+export const FLAG_EVICT: u32 = FLAG_NO_VALUE;
 export const FLAG_PEEK: u32 = 1 << 15;
 /** The flags that each add an eight-byte field. */
 export const FIELD_FLAGS: u32 = 0xff;

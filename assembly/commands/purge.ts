@@ -2,7 +2,7 @@
 import { databaseOf } from "../base/database";
 import { VERSION_COUNTER_BITS } from "../base/layout";
 import {
-  FLAG_EDIT_RECORD, FLAG_IF_ABSENT, FLAG_VERSION, STATUS_NOT_FOUND, STATUS_OK,
+  FLAG_EDIT_RECORD, FLAG_EVICT, FLAG_IF_ABSENT, FLAG_VERSION, STATUS_NOT_FOUND, STATUS_OK,
 } from "../base/wire";
 import { itemVersion, markUnlinked } from "../memory/item";
 import { TOMBSTONE_GRACE_MS, replicatedVersion } from "../memory/itemStatus";
@@ -11,6 +11,7 @@ import { isDurable } from "../memory/quota";
 import { floorVersion, nowMs, versionOfInsert } from "../memory/version";
 import { isApplyingBatch } from "../table/consistentCut";
 import { dropEntry } from "../table/entry";
+import { raiseWatermark } from "../table/evictionWatermark";
 import {
   RECORD_PURGE, dropRecord, isFeedEnabled, prepareRemoval, publishRecord,
 } from "../table/feed";
@@ -21,8 +22,8 @@ import { current, entryAt, entryWord, lookUp, present } from "./write";
 
 /**
  * Drops the key if its version is at most the request's. Leaves no tombstone, since the key is not
- * deleted, and does not raise the eviction watermark, since the key may return to this node. The
- * removal is logged but not replicated.
+ * deleted. Only with EVICT does it raise the eviction watermark, which keeps repair from bringing
+ * the key back. The removal is logged but not replicated.
  */
 export function purge(hash: u64): u32 {
   if (has(FLAG_IF_ABSENT)) return purgeHistory(hash);
@@ -34,6 +35,7 @@ export function purge(hash: u64): u32 {
     }
     const version = itemVersion(item);
     if (!prepareRemoval(keyAt, keyLength, version, RECORD_PURGE)) return DEFERRED;
+    if (has(FLAG_EVICT)) raiseWatermark(item);
     if (!dropEntry(entryAt, entryWord, hash, version)) {
       dropRecord();
       continue;

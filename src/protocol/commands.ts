@@ -8,6 +8,7 @@ import {
   FLAG_CURSOR,
   FLAG_DELTA,
   FLAG_EDIT_RECORD,
+  FLAG_EVICT,
   FLAG_EXACT,
   FLAG_EXPIRY,
   FLAG_FINGERPRINT,
@@ -242,7 +243,7 @@ export const COMMANDS: readonly Command[] = [
     access: 'write',
     category: 'admin',
     permission: PERMISSION.merge,
-    flags: FLAG_VERSION | FLAG_IF_ABSENT,
+    flags: FLAG_VERSION | FLAG_IF_ABSENT | FLAG_EVICT,
     key: 'required',
   }),
   command(OP_READ_CALL, 'read_call', {

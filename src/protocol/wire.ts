@@ -276,6 +276,8 @@ export const FLAG_WITH_LEASES = FLAG_TOMBSTONE;
 export const FLAG_NO_VALUE = 1 << 14;
 /** The same bit in a SCAN. */
 export const FLAG_WITH_RANK = FLAG_NO_VALUE;
+/** The same bit in a PURGE: the item counts as evicted. */
+export const FLAG_EVICT = FLAG_NO_VALUE;
 /** Modifier: do not count as an access for eviction. For the data log and peers only. */
 export const FLAG_PEEK = 1 << 15;
 /** An offer has exactly these. */

@@ -391,13 +391,6 @@ export class Arena {
     this.#core.functions.setMasterLease(untilMs, databases);
   }
 
-  /** See `Store.markEvicted`. */
-  markEvicted(slot: number, database: number, version: bigint): void {
-    this.#checkFeeds();
-    this.#raise((this.headerWord('H_WATERMARKS_AT')[0] ?? 0) / 8 + slot, version);
-    this.#raise(this.constant('H_DATABASE_WATERMARKS') / 8 + database, version);
-  }
-
   /** See `Store.withhold`. */
   withhold(writtenMs: number, databases: number, endMs: number): void {
     this.#core.functions.withhold(writtenMs, databases, endMs);

@@ -7,7 +7,6 @@
 import {
   type ClearVersions,
   DATABASES,
-  databaseOf,
   higherVersion,
   mergeClears,
   type Quota,
@@ -280,11 +279,6 @@ export class Store {
   /** Makes absent keys count as evicted up to the `watermarks` of another store. */
   adoptWatermarks([highest = 0n, ...byDatabase]: readonly bigint[]): void {
     this.restoreVersions(0n, [], highest, byDatabase);
-  }
-
-  /** Raises the eviction watermark of a key, as if that version had been evicted. */
-  markEvicted(key: Uint8Array, version: bigint): void {
-    for (const arena of this.arenas) arena.markEvicted(slotOf(key), databaseOf(key), version);
   }
 
   /** Changes with each page of a client's scan. */

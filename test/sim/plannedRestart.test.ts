@@ -20,25 +20,29 @@ const PAGES = namesOf('page', 120);
 const PAGE = 'p'.repeat(15_000);
 const SCAN = requestFrame({ id: 1, opcode: OP_SCAN });
 
-/** n1 is stopped while pages evict the keys from the others. It has room for all of them. */
+/**
+ * n1 is stopped while pages evict the keys from the others. It has room for all of them. If n3 has
+ * too, n1 is killed, and the result counts the copies of the keys that n2 lists in a scan.
+ */
 async function countKeptKeys(
   hintBytes: number,
   restarted: readonly string[],
   missed: readonly Command[] = PAGES.map((key) => ['SET', key, PAGE]),
-  { returnsSmaller = false, isScanned = false, staysUp = false } = {},
+  { returnsSmaller = false, isScanned = false, staysUp = false, n3HasRoom = false } = {},
 ): Promise<number> {
   const world = new World(1);
   for (let n = 0; n < 3; n++) world.addHost();
   const cluster = new SimulatedQueueCluster(world, { 'max-value': '32kb', policy: 'lru' }, 0);
   cluster.hintMemoryBytes = hintBytes;
   const workload = new QueueWorkload(cluster, seededRandom(1), 'q');
-  const start = (id: string, mib = id === 'n1' ? 8 : 1.5): Promise<void> => {
+  const hasRoom = (id: string): boolean => id === 'n1' || (id === 'n3' && n3HasRoom);
+  const start = (id: string, mib = hasRoom(id) ? 8 : 1.5): Promise<void> => {
     cluster.storeSize = { memoryBytes: mib * MIB, segmentBytes: 32 * KIB };
     return cluster.start(id);
   };
-  const stop = async (id: string): Promise<void> => {
+  const stop = async (id: string, signal: 'SIGTERM' | 'SIGKILL' = 'SIGTERM'): Promise<void> => {
     let reason: string | undefined = `${id} is stopping`;
-    void cluster.stop(id, 'SIGTERM').then(() => {
+    void cluster.stop(id, signal).then(() => {
       reason = undefined;
     });
     await workload.waitWhile(() => reason);
@@ -61,12 +65,14 @@ async function countKeptKeys(
   for (const key of KEYS) await send(['SET', key, 'value']);
   for (const key of returnsSmaller ? PAGES : []) await send(['SET', key, PAGE]);
   await settle();
-  if (!staysUp) await stop('n1');
+  if (!staysUp) await stop('n1', n3HasRoom ? 'SIGKILL' : 'SIGTERM');
   for (const command of missed) await send(command);
   await cluster.sleep(cluster.lagMs);
-  expect([countOn('n2'), countOn('n3')]).toEqual([0, 0]);
+  expect([countOn('n2'), countOn('n3')]).toEqual([0, n3HasRoom ? KEYS.length : 0]);
+  const ownersOf = (key: string) => cluster.node('n2').view.route(Buffer.from(key));
+  const unlisted = KEYS.filter((key) => ownersOf(key).find(({ id }) => id !== 'n1')?.id === 'n2');
   for (const id of isScanned ? ['n2', 'n3'] : []) cluster.node(id).connect(ignore).receive(SCAN);
-  await cluster.sleep(10);
+  await cluster.sleep(n3HasRoom ? 400 : 10);
   if (returnsSmaller) {
     await start('n1', 1.5);
     await settle();
@@ -77,7 +83,9 @@ async function countKeptKeys(
   await settle();
   const isReplica = (key: string): boolean =>
     cluster.node('n1').view.route(Buffer.from(key))[0]?.id !== 'n1';
-  const kept = countOn('n1', staysUp ? KEYS.filter(isReplica) : KEYS);
+  const kept = n3HasRoom
+    ? countOn('n1', unlisted) + countOn('n3', unlisted)
+    : countOn('n1', staysUp ? KEYS.filter(isReplica) : KEYS);
   for (const host of world.hosts.values()) host.crash(false);
   return kept;
 }
@@ -111,6 +119,13 @@ it.each([[[]], [['n2', 'n3']]])(
     expect(await countKeptKeys(16 * MIB, restarted, undefined, { isScanned: true })).toBe(0);
   },
 );
+
+it('another replica neither confirms such keys nor fetches them again', async () => {
+  const count = (isScanned: boolean): Promise<number> =>
+    countKeptKeys(16 * MIB, [], undefined, { isScanned, n3HasRoom: true });
+  expect(await count(false)).toBeGreaterThan(0);
+  expect(await count(true)).toBe(0);
+});
 
 it('a replica keeps the keys that their master has evicted only until a scan', async () => {
   const count = (isScanned: boolean): Promise<number> =>

@@ -186,9 +186,13 @@ export function purgeFrame(offers: readonly Uint8Array[]): Uint8Array {
   return frameFor(offers, wire.OP_PURGE, wire.FLAG_VERSION);
 }
 
-/** Drops the offered versions, and returns their number. Is interrupted if a request fails. */
-export function* purgeAll(send: SendBatch, offers: readonly Uint8Array[]): Task<number> {
-  const statuses = yield* execute(send, purgeFrame(offers));
+/**
+ * Drops the offered versions as if they had been evicted, so that no repair brings them or older
+ * ones back. Returns their number, and is interrupted if a request fails.
+ */
+export function* evictAll(send: SendBatch, offers: readonly Uint8Array[]): Task<number> {
+  const frame = frameFor(offers, wire.OP_PURGE, wire.FLAG_VERSION | wire.FLAG_EVICT);
+  const statuses = yield* execute(send, frame);
   // NOT_FOUND means that the key has been written or removed meanwhile.
   if (statuses.some((it) => it !== STATUS.OK && it !== STATUS.NOT_FOUND)) interrupt();
   return statuses.filter((it) => it === STATUS.OK).length;

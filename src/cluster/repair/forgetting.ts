@@ -28,11 +28,11 @@ import type { HintBuffer } from '../replication/hints/hintBuffer.js';
 import type { LostWrites } from '../replication/lostWrites.js';
 import type { NodeContext } from '../replication/nodeContext.js';
 import {
+  evictAll,
   execute,
   keyOf,
   OFFER,
   offerFrame,
-  purgeAll,
   requestsOf,
   type SendBatch,
   versionOf,
@@ -46,7 +46,7 @@ export interface ForgettingDeps extends Omit<NodeContext, 'random'> {
   readonly client: Pick<RepairClient, 'isConnected' | 'request' | 'requestStatus' | 'storeOf'>;
   readonly record: RepairRecord;
   readonly sendLocalBatch: SendBatch;
-  readonly store: Pick<Store, 'highestEvictedVersion' | 'markEvicted' | 'adoptWatermarks'>;
+  readonly store: Pick<Store, 'highestEvictedVersion' | 'adoptWatermarks'>;
   readonly hints: Pick<HintBuffer, 'countFor' | 'needsRepair'>;
   readonly lostWrites: Pick<LostWrites, 'untilMs' | 'peersSince' | 'note' | 'notedMs'>;
   /** Whether the store had no keys at the start. */
@@ -181,7 +181,7 @@ export class Forgetting {
 
   /** Checks a page of this node's keys, given as offers. Returns the number that it has dropped. */
   *#dropUnconfirmed(peer: string, page: Uint8Array, gap: Gap): Task<number> {
-    const { view, progress, client, store, sendLocalBatch } = this.#deps;
+    const { view, progress, client, sendLocalBatch } = this.#deps;
     const older = requestsOf(page).filter((it) => versionTimeMs(versionOf(it)) <= gap.untilMs);
     const verdicts = yield* this.#offer(peer, offerFrame(older));
     const doubtful = new Set(older.filter((_, n) => verdicts[n] === OFFER.evicted));
@@ -195,9 +195,7 @@ export class Forgetting {
       const statuses = yield* this.#offer(id, offerFrame(held));
       for (const [n, it] of held.entries()) if (statuses[n] === OFFER.equal) doubtful.delete(it);
     }
-    // A dropped value may be the latest, and no older one must take its place.
-    for (const it of doubtful) store.markEvicted(keyOf(it), versionOf(it));
-    return yield* purgeAll(sendLocalBatch, [...doubtful]);
+    return yield* evictAll(sendLocalBatch, [...doubtful]);
   }
 
   *#offer(id: string, frame: Uint8Array): Task<Uint8Array> {

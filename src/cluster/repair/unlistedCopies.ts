@@ -4,7 +4,7 @@
  * so the others may still have such a key, and would serve it after a failover.
  *
  * After a scan, a node that has evicted keys therefore walks its peers' copies of its share, and
- * purges those that it lacks. For a peer that it cannot reach, it records a lost write instead, so
+ * evicts those that it lacks. For a peer that it cannot reach, it records a lost write instead, so
  * that the peer forgets them when it returns (`forgetting.ts`).
  */
 import { FEATURES } from '../../base/clusterVersion.js';
@@ -17,7 +17,7 @@ import { highestCommonVersion } from '../../topology/versions.js';
 import { incompleteReason } from '../replication/completeness.js';
 import type { LostWrites } from '../replication/lostWrites.js';
 import type { NodeContext } from '../replication/nodeContext.js';
-import { OFFER, purgeAll, type SendBatch, selectByStatus } from './batches.js';
+import { evictAll, OFFER, type SendBatch, selectByStatus } from './batches.js';
 import { isAmong, selectByOwners } from './keySelection.js';
 import type { RepairClient } from './repairClient.js';
 
@@ -37,6 +37,10 @@ export class UnlistedCopies {
   /** The peers that have not been walked since the last scan. */
   readonly #waiting = new Set<string>();
   #walking: string | undefined;
+  /** The peers in whose place this node may have listed keys, in the scans that are waiting. */
+  readonly #replaced = new Set<string>();
+  /** Those of the last tick. A peer may have returned between a scan and the next tick. */
+  #lastReplaced: readonly string[] = [];
   /** The monotonic time of the next round; infinite during one. */
   #dueMs = 0;
 
@@ -46,13 +50,13 @@ export class UnlistedCopies {
   }
 
   tick(nowMs: number): void {
-    const { view, progress, client, lostWrites, clock } = this.#deps;
+    const { view, progress, client, clock } = this.#deps;
+    if (this.#waiting.size === 0 && this.#walking === undefined) this.#replaced.clear();
     this.#noteScans();
-    for (const id of this.#waiting) {
-      if (client.isConnected(id)) continue;
-      lostWrites.note(id);
-      this.#waiting.delete(id);
-    }
+    const away = [...this.#waiting].filter((id) => !client.isConnected(id));
+    // The other peers still have the copies too, so they must not confirm them to one that returns.
+    if (away.length > 0) this.#noteLosses();
+    for (const id of away) this.#waiting.delete(id);
     if (this.#waiting.size === 0 || nowMs < this.#dueMs) return;
     // Such a node lacks keys for other reasons than eviction.
     if (incompleteReason(progress, view) !== undefined) return;
@@ -64,13 +68,24 @@ export class UnlistedCopies {
   }
 
   #noteScans(): void {
-    const { store, view, clock } = this.#deps;
+    const { store, view, client, clock } = this.#deps;
     const { clientScans } = store;
+    const earlier = this.#lastReplaced;
+    const isListing = (id: string): boolean =>
+      client.isConnected(id) && view.isAlive(id) && view.isInSync(id);
+    this.#lastReplaced = view.peerIds.filter((id) => !isListing(id));
     if (clientScans === this.#scans) return;
     this.#scans = clientScans;
     if (!store.hasEvictedEarly(clock.nowMs())) return;
     if (highestCommonVersion(membersOf(view.topology)) < FEATURES.forgetting) return;
     for (const id of view.peerIds) this.#waiting.add(id);
+    for (const id of [...earlier, ...this.#lastReplaced]) this.#replaced.add(id);
+  }
+
+  /** Records a lost write for each peer that has yet to be walked to the end. */
+  #noteLosses(): void {
+    const ids = this.#walking === undefined ? this.#waiting : [...this.#waiting, this.#walking];
+    for (const id of ids) this.#deps.lostWrites.note(id);
   }
 
   *#walkAll(): Task {
@@ -86,7 +101,7 @@ export class UnlistedCopies {
     const { view, client, sendLocalBatch } = this.#deps;
     const { topology } = view;
     const selection = selectByOwners(view, ([holders = []]) => {
-      const first = holders.find((it) => view.isAlive(it.id) && view.countsCopyOf(it.id));
+      const first = holders.find((it) => !this.#replaced.has(it.id));
       return first?.id === view.self && isAmong(holders, id);
     });
     const { send, sendBatch } = client.storeOf(id);
@@ -95,15 +110,14 @@ export class UnlistedCopies {
       const lacked = yield* selectByStatus(sendLocalBatch, frame, (it) => it === OFFER.evicted);
       if (isStopped()) interrupt();
       const values = lacked.filter((offer) => hasValue(firstRequest(offer)));
-      yield* purgeAll(sendBatch, values);
+      yield* evictAll(sendBatch, values);
     });
   }
 
   /** Leaves the remaining work to the peers. */
   stop(): void {
     this.#noteScans();
-    if (this.#walking !== undefined) this.#waiting.add(this.#walking);
-    for (const id of this.#waiting) this.#deps.lostWrites.note(id);
+    this.#noteLosses();
     this.#waiting.clear();
     this.#walking = undefined;
   }

@@ -6,6 +6,7 @@
 import { expect, test } from 'vitest';
 import { NO_CLEARS } from '../../../src/base/databases.js';
 import { slotOf } from '../../../src/base/slot.js';
+import { FLAG_EVICT } from '../../../src/protocol/wire.js';
 import { BACKUP } from '../../../src/security/principal.js';
 import { describeStores, openReplicated } from '../../support/builds.js';
 import { CLIENT_PERMISSIONS, MIB, type Rig } from '../../support/rig.js';
@@ -49,8 +50,10 @@ describeStores('the eviction watermark', (open) => {
 
   test('covers a key that the node has forgotten', () => {
     const rig = openReplicated(open);
-    rig.store.markEvicted(Buffer.from('key'), 7n);
-    expect([watermark(rig, 'key'), watermark(rig, 'other')]).toEqual([7n, 0n]);
+    const { version = 0n } = rig.set('key', 'v');
+    const purge = { op: OP.PURGE, key: 'key', flags: FLAG_EVICT, version };
+    expect(rig.call(purge).status).toBe(STATUS.OK);
+    expect([watermark(rig, 'key'), watermark(rig, 'other')]).toEqual([version, 0n]);
   });
 
   test('covers a deleted key only after its tombstone expires', () => {
