@@ -16,6 +16,8 @@ const cluster = TestCluster.shared(
   (name) => [
     ...RPC_PORT_FLAGS,
     ...RESP_PORT_FLAGS,
+    // Otherwise the survivor of two nodes would run no script at any level.
+    ...['--on-lost-majority', 'continue'],
     '--consistency',
     name === 'a' ? 'quorum' : 'all',
   ],
