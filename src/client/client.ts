@@ -133,7 +133,11 @@ export class Client<V = unknown> extends Keyspace<V> {
    * order of this client's calls. Resolves to the number of subscriptions that it was sent to. It
    * may overtake this client's pending writes, so await a write before announcing it.
    */
-  async publish(channel: string, message: V, options?: PublishOptions): Promise<number> {
+  publish(channel: string, message: V, options?: PublishOptions): Promise<number> {
+    return rejectOnThrow(() => this.#publish(channel, message, options));
+  }
+
+  #publish(channel: string, message: V, options: PublishOptions | undefined): Promise<number> {
     const request = publishRequest(channel, this.#view.codec.encode(message), options);
     const { context, tracer } = this.#shared;
     const signal = signalOf(options);
@@ -169,14 +173,16 @@ export class Client<V = unknown> extends Keyspace<V> {
     return this.#subscribe(FLAG_PATTERN, pattern, listener, options);
   }
 
-  async #subscribe(
+  #subscribe(
     flags: number,
     key: string,
     listener: MessageListener<never>,
     options: SubscribeOptions | undefined,
   ): Promise<Subscription> {
-    const target = { flags, key, timeoutMs: timeoutOf(this.#shared.context, options) };
-    return this.#shared.pubSub().subscribe(target, this.#view.codec.decode, listener, options);
+    return rejectOnThrow(() => {
+      const target = { flags, key, timeoutMs: timeoutOf(this.#shared.context, options) };
+      return this.#shared.pubSub().subscribe(target, this.#view.codec.decode, listener, options);
+    });
   }
 
   /** Reports the writes and deletes of the keys that start with `prefix`, on all nodes. */

@@ -12,7 +12,7 @@ import type { Timer } from '../base/timers.js';
 import { checkOptions, optionNames, signalOf } from '../protocol/arguments.js';
 import { errorOfStatus, InvalidArgumentError } from '../protocol/errors.js';
 import { MESSAGE_ID, readMessage } from '../protocol/pubsub.js';
-import type { Request } from '../protocol/request.js';
+import { newRequest, type Request } from '../protocol/request.js';
 import { checkKey } from '../protocol/requestBuilders.js';
 import type { ResponseReader } from '../protocol/responseReader.js';
 import { readOk } from '../protocol/results.js';
@@ -20,7 +20,7 @@ import { STATUS } from '../protocol/status.js';
 import { readText } from '../protocol/text.js';
 import { type Decode, encodeValue, encodingOf } from '../protocol/value.js';
 import { FLAG_PATTERN, OP_PUBLISH, OP_SUBSCRIBE, OP_UNSUBSCRIBE } from '../protocol/wire.js';
-import { AT_MOST_ONCE, IDEMPOTENT, type LastContact } from './calls/call.js';
+import { AT_MOST_ONCE, changePolicy, IDEMPOTENT, type LastContact } from './calls/call.js';
 import { Dispatcher } from './calls/dispatcher.js';
 import { type ReadResult, submitRequest } from './calls/singleCall.js';
 import type { ConnectionObserver } from './connection/connection.js';
@@ -87,15 +87,20 @@ export function publishRequest(channel: string, message: unknown, options?: obje
   checkOptions(options, PUBLISH_OPTIONS);
   const encoding = encodingOf(message);
   const value = encodeValue(message, encoding);
-  return { id: 0, opcode: OP_PUBLISH, key: checkName(channel), encoding, value };
+  const request = newRequest(OP_PUBLISH, checkName(channel));
+  request.encoding = encoding;
+  request.value = value;
+  return request;
 }
 
 /** Runs an application's callback, whose exception or rejection must not break the connection. */
-async function run(callback: (() => unknown) | undefined, { onError }: SubscribeOptions) {
+function run(callback: (() => unknown) | undefined, { onError }: SubscribeOptions): void {
+  const report = (error: unknown): void => run(() => onError?.(error), {});
   try {
-    await callback?.();
+    const result = callback?.();
+    if (result !== undefined) Promise.resolve(result).catch(report);
   } catch (error) {
-    void run(() => onError?.(error), {});
+    report(error);
   }
 }
 
@@ -135,7 +140,7 @@ export class PubSubConnection implements ConnectionObserver {
       this.#dispatcher,
       request,
       read,
-      contact ? { ...policy, contact } : policy,
+      contact ? changePolicy(policy, { contact }) : policy,
       nowMs,
       timeoutMs,
     );
@@ -154,11 +159,12 @@ export class PubSubConnection implements ConnectionObserver {
     const signal = signalOf(options);
     const id = topicId(flags, checkName(key));
     const topic = this.#topics.get(id) ?? { flags, key, listeners: new Set() };
-    const listener = { ...options, decode, onMessage, isConfirmed: false } as Listener;
+    const { onResubscribe, onError } = options ?? {};
+    const listener = { onResubscribe, onError, decode, onMessage, isConfirmed: false } as Listener;
     this.#topics.set(id, topic);
     topic.listeners.add(listener);
-    const ping = (): void => this.#dispatcher.keepalive.ping();
-    this.#keepAlive ??= this.#router.context.timers.every(this.#router.context.stallMs, ping);
+    const { timers, stallMs } = this.#router.context;
+    this.#keepAlive ??= timers.every(stallMs, () => this.#ping());
     const unsubscribe = (): Promise<void> => {
       stopAbort?.();
       return this.#unsubscribe(topic, listener);
@@ -171,7 +177,7 @@ export class PubSubConnection implements ConnectionObserver {
       listener.isConfirmed = true;
     };
     try {
-      const request = { id: 0, opcode: OP_SUBSCRIBE, flags, key };
+      const request = newRequest(OP_SUBSCRIBE, key, flags);
       await untilAborted(this.submit(request, confirm, timeoutMs), signal);
     } catch (error) {
       void unsubscribe();
@@ -184,7 +190,7 @@ export class PubSubConnection implements ConnectionObserver {
     if (!topic.listeners.delete(listener) || topic.listeners.size > 0) return;
     this.#end(topic);
     if (!this.#dispatcher.connection.up) return;
-    const request = { id: 0, opcode: OP_UNSUBSCRIBE, flags: topic.flags, key: topic.key };
+    const request = newRequest(OP_UNSUBSCRIBE, topic.key, topic.flags);
     // After a failure the node may send further messages, which are dropped.
     await this.submit(request, readOk, this.#router.context.timeoutMs).catch(ignore);
   }
@@ -195,10 +201,19 @@ export class PubSubConnection implements ConnectionObserver {
     for (const listener of topic.listeners) {
       if (!listener.isConfirmed) continue;
       topic.listeners.delete(listener);
-      if (error !== undefined) void run(() => listener.onError?.(error), {});
+      if (error !== undefined) run(() => listener.onError?.(error), {});
     }
     if (topic.listeners.size === 0 && this.#topics.get(id) === topic) this.#topics.delete(id);
-    if (this.#topics.size > 0) return;
+    if (error !== undefined && this.#topics.size === 0) this.#stopPings();
+  }
+
+  /** The timer outlasts the last subscription, because another often follows at once. */
+  #ping(): void {
+    if (this.#topics.size > 0) this.#dispatcher.keepalive.ping();
+    else this.#stopPings();
+  }
+
+  #stopPings(): void {
     this.#keepAlive?.cancel();
     this.#keepAlive = undefined;
   }
@@ -233,7 +248,7 @@ export class PubSubConnection implements ConnectionObserver {
     if (topic === undefined) return;
     if (response.status !== STATUS.OK) this.#end(topic, errorOfStatus(response.status));
     for (const listener of topic.listeners)
-      if (listener.isConfirmed) void run(listener.onResubscribe, listener);
+      if (listener.isConfirmed) run(listener.onResubscribe, listener);
   }
 
   #onMessage(response: ResponseReader): void {
@@ -243,7 +258,7 @@ export class PubSubConnection implements ConnectionObserver {
     for (const listener of this.#topics.get(id)?.listeners ?? []) {
       const { decode, onMessage, isConfirmed } = listener;
       const notify = (): unknown => onMessage(decode(payload, 0, payload.length, encoding), name);
-      if (isConfirmed) void run(notify, listener);
+      if (isConfirmed) run(notify, listener);
     }
   }
 
@@ -252,5 +267,6 @@ export class PubSubConnection implements ConnectionObserver {
     for (const topic of this.#topics.values()) this.#end(topic);
     await this.#dispatcher.close(drainMs);
     for (const topic of this.#topics.values()) this.#end(topic);
+    this.#stopPings();
   }
 }

@@ -54,17 +54,17 @@ export function encodeMessage(writer: FrameWriter, message: Message, pattern?: U
 
 /** Returns views on the response. Throws `ProtocolError` if it is malformed. */
 export function readMessage(response: ResponseReader): Message & { pattern?: Uint8Array } {
-  const body = response.bytes.subarray(response.bodyAt, response.bodyEnd);
-  const channelAt = FIXED_BYTES + u16At(body, 2);
-  const payloadAt = channelAt + u16At(body, 4);
-  if (payloadAt > body.length) throw new ProtocolError('the node sent a truncated message');
-  return {
-    channel: body.subarray(channelAt, payloadAt),
-    isSharded: (u16At(body, 0) & FLAG_SHARDED) !== 0,
-    payload: body.subarray(payloadAt),
-    encoding: response.encoding,
-    ...(u16At(body, 0) & FLAG_PATTERN && { pattern: body.subarray(FIXED_BYTES, channelAt) }),
-  };
+  const { bytes, bodyAt, bodyEnd, encoding } = response;
+  const patternAt = bodyAt + FIXED_BYTES;
+  const channelAt = patternAt + u16At(bytes, bodyAt + 2);
+  const payloadAt = channelAt + u16At(bytes, bodyAt + 4);
+  if (payloadAt > bodyEnd) throw new ProtocolError('the node sent a truncated message');
+  const flags = u16At(bytes, bodyAt);
+  const channel = bytes.subarray(channelAt, payloadAt);
+  const isSharded = (flags & FLAG_SHARDED) !== 0;
+  const payload = bytes.subarray(payloadAt, bodyEnd);
+  if ((flags & FLAG_PATTERN) === 0) return { channel, isSharded, payload, encoding };
+  return { channel, isSharded, payload, encoding, pattern: bytes.subarray(patternAt, channelAt) };
 }
 
 /** Appends the response to a PUBLISH that was sent to `count` subscriptions. */

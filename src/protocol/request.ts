@@ -66,7 +66,8 @@ export type FullRequest = Request & { flags: number };
  * objects of that literal in the old generation.
  */
 class ClientRequest implements Request {
-  id = 0;
+  /** With a number from the start, one large control id would make V8 box the ids of all. */
+  id!: number;
   opcode = 0;
   level = LEVEL_DEFAULT;
   namespace = 0;
@@ -87,10 +88,16 @@ class ClientRequest implements Request {
 
 export function newRequest(opcode: number, key: Request['key'], flags = 0): FullRequest {
   const request = new ClientRequest();
+  request.id = 0;
   request.opcode = opcode;
   request.flags = flags;
   request.key = key;
   return request;
+}
+
+/** Like `newRequest`, for a rare request. A few literals would slow down the encoding of all. */
+export function uniformRequest(fields: Request): Request {
+  return Object.assign(newRequest(fields.opcode, fields.key), fields);
 }
 
 /** Optional fields appear on the wire in the order of their flag bits. */

@@ -4,7 +4,7 @@ import { checkOptions, signalOf } from '../../protocol/arguments.js';
 import { copyBytes } from '../../protocol/bytes.js';
 import type { Codec } from '../../protocol/codec.js';
 import { InvalidArgumentError } from '../../protocol/errors.js';
-import type { Request } from '../../protocol/request.js';
+import { type Request, uniformRequest } from '../../protocol/request.js';
 import { parseTtl } from '../../protocol/requestBuilders.js';
 import { toLatin1 } from '../../protocol/text.js';
 import { type Blocking, blockingOf, callRequest, parseCall } from '../calls/redisCall.js';
@@ -102,7 +102,8 @@ export class Commands implements Runner, CommandScope {
     const key = ownKey(request.key as Key);
     const value = copyBytes(request.value as Uint8Array);
     const ownWritten = written.map(ownKey);
-    const attempt = () => this.#deps.submit({ ...request, key, value }, read, call, ownWritten);
+    const attempt = () =>
+      this.#deps.submit(uniformRequest({ ...request, key, value }), read, call, ownWritten);
     return this.#deps.waiters.wait({
       id: toLatin1(value),
       keys: keys.map(ownKey),

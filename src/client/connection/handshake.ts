@@ -13,7 +13,7 @@ import {
   type HelloResponse,
   type NodeIdentity,
 } from '../../protocol/hello.js';
-import { requestFrame } from '../../protocol/request.js';
+import { newRequest, requestFrame, uniformRequest } from '../../protocol/request.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUS } from '../../protocol/status.js';
 import { readText } from '../../protocol/text.js';
@@ -29,7 +29,7 @@ export const CLOSE_ABNORMAL = 1006;
 
 /** Requests the node's identity, without revealing the token. */
 export function identifyFrame(): Uint8Array<ArrayBuffer> {
-  return requestFrame({ id: 0, opcode: OP_IDENTIFY });
+  return requestFrame(newRequest(OP_IDENTIFY, undefined));
 }
 
 /**
@@ -43,7 +43,8 @@ export function readIdentity(response: ResponseReader): NodeIdentity {
 
 /** The frame that authenticates a connection. */
 export function helloFrame(name: string, token: string, id = 0): Uint8Array<ArrayBuffer> {
-  return requestFrame({ id, opcode: OP_HELLO, key: name, value: encodeHello(token) });
+  const value = encodeHello(token);
+  return requestFrame(uniformRequest({ id, opcode: OP_HELLO, key: name, value }));
 }
 
 /** Decodes the response to HELLO. Throws the error for any status but OK. */

@@ -1,7 +1,7 @@
 /** Keepalive pings and stall detection for one connection. */
 import type { Timer } from '../../base/timers.js';
 import { DisconnectedError } from '../../protocol/errors.js';
-import { requestFrame } from '../../protocol/request.js';
+import { requestFrame, uniformRequest } from '../../protocol/request.js';
 import { OP_PING } from '../../protocol/wire.js';
 import type { InFlightTable } from '../calls/inFlight.js';
 import type { ClientContext } from '../runtime.js';
@@ -143,7 +143,7 @@ export class Keepalive implements Monitor {
     if (this.#timer === undefined || !this.#connection.up) return;
     if (this.#ping === undefined) {
       if (this.#inFlight.count === 0) this.recordFirstRequest(this.#context.clock.monotonicMs());
-      this.#connection.send(requestFrame({ id: PING_ID, opcode: OP_PING }));
+      this.#connection.send(requestFrame(uniformRequest({ id: PING_ID, opcode: OP_PING })));
     } else if (this.#ping.timeoutMs <= timeoutMs) return;
     this.#awaitPing(timeoutMs);
   }

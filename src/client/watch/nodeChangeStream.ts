@@ -17,6 +17,7 @@ import {
   TimeoutError,
 } from '../../protocol/errors.js';
 import type { HelloResponse } from '../../protocol/hello.js';
+import { uniformRequest } from '../../protocol/request.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { readOk } from '../../protocol/results.js';
 import { STATUS } from '../../protocol/status.js';
@@ -229,7 +230,7 @@ export class NodeChangeStream {
     const dispatcher = this.#dispatcher;
     if (dispatcher === undefined) return Promise.reject(new DisconnectedError('not connected'));
     const nowMs = this.#context.clock.monotonicMs();
-    const request = { id: 0, opcode, flags, database, key };
+    const request = uniformRequest({ id: 0, opcode, flags, database, key });
     return submitRequest(
       dispatcher,
       request,
