@@ -183,8 +183,16 @@ export class View {
   }
 
   #tagsOf(send: Send): Tags {
-    const { context, pendingSnapshots } = this.shared;
-    return new Tags({ context, send, pendingSnapshots, near: this.scope.near });
+    const { context, pendingSnapshots, router, tracer } = this.shared;
+    return new Tags({
+      context,
+      send,
+      pendingSnapshots,
+      near: this.scope.near,
+      readOrder: () => router.readOrder,
+      // A session may have merged a token meanwhile, and each trace shows its own reads.
+      mayShareReads: () => router.session?.isActive !== true && tracer?.tracesCalls !== true,
+    });
   }
 
   get readThrough(): ReadThrough {

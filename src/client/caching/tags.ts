@@ -54,6 +54,7 @@ import { CachedResponse } from '../nearCache/entry.js';
 import type { NearCache } from '../nearCache/nearCache.js';
 import { type CallOptions, changeOptions, timeoutOf } from '../options.js';
 import type { ClientContext } from '../runtime.js';
+import { UnsentReads } from './unsentReads.js';
 
 /** Options of `get` and `getWithMeta`. */
 export interface GetOptions extends CallOptions {
@@ -76,9 +77,6 @@ export interface TagOptions {
 /** Sends one request. It is repeated after a lost connection if it reads, or with `retryWrites`. */
 export type Send = <T>(request: Request, read: ReadResult<T>, options: CallOptions) => Promise<T>;
 
-/** Sends one of the requests of a call, all of which share one deadline. */
-type Step = <T>(request: Request, read: ReadResult<T>, retryWrites?: boolean) => Promise<T>;
-
 /** For each snapshot in progress, the tags that this client has not invalidated since it began. */
 export type PendingSnapshots = SlotTable<Set<string>>;
 
@@ -87,6 +85,28 @@ export interface TagsDeps {
   readonly send: Send;
   readonly pendingSnapshots: PendingSnapshots;
   readonly near: NearCache | undefined;
+  /** See `Router.readOrder`. */
+  readOrder(): number;
+  mayShareReads(): boolean;
+}
+
+/** Sends the requests of one call, all of which share one deadline. */
+class Steps {
+  readonly options: CallOptions | undefined;
+  readonly deadlineMs: number;
+  readonly #deps: TagsDeps;
+
+  constructor(deps: TagsDeps, options: CallOptions | undefined) {
+    this.options = options;
+    this.deadlineMs = deps.context.clock.monotonicMs() + timeoutOf(deps.context, options);
+    this.#deps = deps;
+  }
+
+  send<T>(request: Request, read: ReadResult<T>, retryWrites?: boolean): Promise<T> {
+    const { context, send } = this.#deps;
+    const timeoutMs = Math.max(1, Math.ceil(this.deadlineMs - context.clock.monotonicMs()));
+    return send(request, read, changeOptions(this.options, { timeoutMs, retryWrites }));
+  }
 }
 
 /** In the order of their tags; undefined for a tag without a key. */
@@ -103,6 +123,13 @@ function tokenRequest(tag: string, flags = 0): Request {
   const request = getRequest(keyOf(tag), false);
   request.flags = flags;
   request.encoding = TYPE_TAGGED;
+  return request;
+}
+
+/** Makes the node count a miss instead of the hit that it has counted for an invalid entry. */
+function missRequest(key: Key): Request {
+  const request = entryRequest(key);
+  request.flags = FLAG_NO_VALUE;
   return request;
 }
 
@@ -203,19 +230,15 @@ export class Tags implements TagStore {
   /** By tag, the reads in progress for `snapshotBeforeLoad` and for `snapshotAt`. */
   readonly #tokenReads = new Map<string, Promise<string>>();
   readonly #ageReads = new Map<string, Promise<AgedToken | undefined>>();
+  readonly #unsentReads: UnsentReads<string | undefined>;
 
   constructor(deps: TagsDeps) {
     this.#deps = deps;
+    this.#unsentReads = new UnsentReads(deps.readOrder);
   }
 
-  #begin(options: CallOptions | undefined): Step {
-    const { context, send } = this.#deps;
-    const { clock } = context;
-    const deadlineMs = clock.monotonicMs() + timeoutOf(context, options);
-    return (request, read, retryWrites) => {
-      const timeoutMs = Math.max(1, Math.ceil(deadlineMs - clock.monotonicMs()));
-      return send(request, read, changeOptions(options, { timeoutMs, retryWrites }));
-    };
+  #begin(options: CallOptions | undefined): Steps {
+    return new Steps(this.#deps, options);
   }
 
   /** Like `find`, but tries the faster GET of a plain value first, unless the last had tags. */
@@ -244,7 +267,7 @@ export class Tags implements TagStore {
     options?: CallOptions,
   ): Promise<Meta<TaggedEntry> | undefined> {
     const request = entryRequest(key);
-    const step = this.#begin(options);
+    const steps = this.#begin(options);
     let isNodeHit = false;
     let hasAskedNode = false;
     const read: typeof readEntry = (response) => {
@@ -255,22 +278,21 @@ export class Tags implements TagStore {
       hasAskedNode ||= !(response instanceof CachedResponse);
       return readToken(response);
     };
-    const reading = step(request, read);
+    const reading = steps.send(request, read);
     // The tokens may fail first.
     if (tags.length > 0) reading.catch(ignore);
-    const tokens = tags.length === 0 ? [] : await this.#read(tags, step, readOne);
+    const tokens = tags.length === 0 ? [] : await this.#read(tags, steps, readOne);
     const item = await reading;
     if (item === undefined || item.value.tags.size + tags.length === 0) return item;
     const own = item.value.tags;
     let isValid = hasTokens(own, tags, tokens);
     if (isValid && own.size > tags.length) {
       const others = [...own.keys()].filter((tag) => !tags.includes(tag));
-      isValid = hasTokens(own, others, await this.#read(others, step, readOne));
+      isValid = hasTokens(own, others, await this.#read(others, steps, readOne));
     }
     if (!isNodeHit && (hasAskedNode || !isValid)) this.#deps.near?.turnHitIntoMiss();
     if (isValid) return item;
-    // The node has counted a hit. This request makes it count a miss instead.
-    if (isNodeHit) await step({ ...request, flags: FLAG_NO_VALUE }, ignore).catch(ignore);
+    if (isNodeHit) await steps.send(missRequest(request.key as Key), ignore).catch(ignore);
     return undefined;
   }
 
@@ -279,8 +301,14 @@ export class Tags implements TagStore {
     return hasTokens(tags, names, await this.#read(names, this.#begin(fromNode(options))));
   }
 
-  #read(tags: readonly string[], step: Step, read = readToken): Promise<Tokens> {
-    return allForTags(tags.map((tag) => step(tokenRequest(tag), read)));
+  /** Only a near cache makes a difference to `read`, so without one a call can join another's. */
+  #read(tags: readonly string[], steps: Steps, read = readToken): Promise<Tokens> {
+    const { near, mayShareReads } = this.#deps;
+    const { options, deadlineMs } = steps;
+    const send = (tag: string) => steps.send(tokenRequest(tag), read);
+    const isAlone = near !== undefined || options?.signal !== undefined || !mayShareReads();
+    const join = (tag: string) => this.#unsentReads.join(tag, options?.level, deadlineMs, send);
+    return allForTags(tags.map(isAlone ? send : join));
   }
 
   /** Reads the tokens of `tags`, and creates those that are missing. */
@@ -291,15 +319,15 @@ export class Tags implements TagStore {
     });
   }
 
-  async #snapshot(tags: readonly string[], step: Step): Promise<TagSnapshot> {
+  async #snapshot(tags: readonly string[], steps: Steps): Promise<TagSnapshot> {
     const { pendingSnapshots } = this.#deps;
     const intact = new Set(tags);
     const slot = pendingSnapshots.add(intact);
     try {
-      const found = await this.#read(tags, step);
+      const found = await this.#read(tags, steps);
       const create = (tag: string): string | Promise<string> =>
         // A token that was created now would outlast the later invalidation.
-        intact.has(tag) ? this.#create(tag, step) : this.#newToken();
+        intact.has(tag) ? this.#create(tag, steps) : this.#newToken();
       const tokens = found.includes(undefined)
         ? await Promise.all(tags.map((tag, at) => found[at] ?? create(tag)))
         : found;
@@ -329,10 +357,10 @@ export class Tags implements TagStore {
     options: CallOptions,
   ): Promise<TagSnapshot> {
     // Only one node's own response has the age.
-    const step = this.#begin(changeOptions(options, { nearCache: false, level: 'one' }));
+    const steps = this.#begin(changeOptions(options, { nearCache: false, level: 'one' }));
     const create = this.#begin(options);
     const read = (tag: string) =>
-      step(tokenRequest(tag, FLAG_WITH_AGE), readAgedToken).catch(rethrowTagError);
+      steps.send(tokenRequest(tag, FLAG_WITH_AGE), readAgedToken).catch(rethrowTagError);
     const entries = tags.map(async (tag) => {
       const readOrCreate = async () =>
         (await read(tag)) ?? this.#create(tag, create).then(() => read(tag));
@@ -348,13 +376,13 @@ export class Tags implements TagStore {
     return toBase64Url(this.#deps.context.random.bytes((TOKEN_LENGTH * 3) / 4));
   }
 
-  #create(tag: string, step: Step): Promise<string> {
+  #create(tag: string, steps: Steps): Promise<string> {
     const token = this.#newToken();
     const request = setRequest(keyOf(tag), token, { ifAbsent: true, returnOld: true });
     const read = (response: ResponseReader): string =>
       readApplied(response) ? token : bodyText(response);
     // Sent again, it could bring back a token that was used and invalidated in between.
-    return step(request, read, false).catch(rethrowTagError);
+    return steps.send(request, read, false).catch(rethrowTagError);
   }
 
   /** The tokens for the `tags` option of a write, at once if they need no request. Throws. */
@@ -374,13 +402,13 @@ export class Tags implements TagStore {
   async invalidate(tags: readonly string[], options?: CallOptions): Promise<void> {
     checkCallOptions(options);
     const names = checkTags(tags, Number.POSITIVE_INFINITY);
-    const step = this.#begin(options);
+    const steps = this.#begin(options);
     const { pendingSnapshots } = this.#deps;
     if (pendingSnapshots.size > 0)
       for (const intact of pendingSnapshots) for (const name of names) intact.delete(name);
     // A repeated delete causes at most a few more misses.
     const retry = options?.retryWrites ?? true;
-    const deletes = names.map((tag) => step(delRequest(keyOf(tag)), readApplied, retry));
+    const deletes = names.map((tag) => steps.send(delRequest(keyOf(tag)), readApplied, retry));
     await allForTags(deletes);
   }
 }

@@ -26,7 +26,7 @@ import {
   TimeoutError,
 } from '../../protocol/errors.js';
 import type { HelloResponse } from '../../protocol/hello.js';
-import type { Request } from '../../protocol/request.js';
+import { type Request, uniformRequest } from '../../protocol/request.js';
 import { ResponseReader } from '../../protocol/responseReader.js';
 import { MAX_DEADLINE_MS } from '../../protocol/wire.js';
 import {
@@ -43,6 +43,7 @@ import { CallQueue } from './callQueue.js';
 import { hasCompressedValue, settleDecompressed } from './compression.js';
 import { DeadlineTimer } from './deadlineTimer.js';
 import { FrameBuilder } from './frameBuilder.js';
+import { FrameTimer } from './frameTimer.js';
 import { InFlightTable } from './inFlight.js';
 
 /** Ids from here up are reserved for control requests, which may get many responses. */
@@ -62,6 +63,7 @@ export class Dispatcher implements RequestSink, ConnectionOwner {
   readonly #context: ClientContext;
   readonly #clock: Clock;
   readonly #gzip: Gzip | undefined;
+  readonly #frameTimer: FrameTimer;
   readonly #scheduleFlush: () => void;
   readonly #inFlight: InFlightTable;
   readonly #frames: FrameBuilder;
@@ -95,7 +97,12 @@ export class Dispatcher implements RequestSink, ConnectionOwner {
   #closing: Promise<void> | undefined;
 
   /** Starts connecting immediately, trying `urls` in order. */
-  constructor(urls: readonly string[], context: ClientContext, observer: ConnectionObserver) {
+  constructor(
+    urls: readonly string[],
+    context: ClientContext,
+    observer: ConnectionObserver,
+    frameTimer = new FrameTimer(context),
+  ) {
     this.observer = observer;
     this.#nextControlRequest = observer.nextControlRequest;
     this.#context = context;
@@ -104,11 +111,13 @@ export class Dispatcher implements RequestSink, ConnectionOwner {
     const { clock, timers } = context;
     this.#clock = clock;
     this.#gzip = context.gzip;
-    this.#scheduleFlush = coalesce(timers, () => this.#flush());
+    this.#frameTimer = frameTimer;
+    this.#scheduleFlush = coalesce(frameTimer, () => this.#flush());
     this.#deadlines = new DeadlineTimer(clock, timers, (nowMs) => this.#expire(nowMs));
     this.connection = new Connection(urls, context, this);
     this.#node = { url: this.connection.url };
     this.#frames = new FrameBuilder(context, (frame) => {
+      frameTimer.sentCount++;
       this.#inFlight.markSent();
       this.connection.send(frame);
     });
@@ -129,6 +138,11 @@ export class Dispatcher implements RequestSink, ConnectionOwner {
   /** Whether any call is in flight or queued. */
   get busy(): boolean {
     return this.#inFlight.count > 0 || this.#queue.length > 0;
+  }
+
+  /** Whether the node has been sent a request that it has not responded to. */
+  get expectsResponse(): boolean {
+    return this.#inFlight.count > this.#inFlight.unsentCount;
   }
 
   /**
@@ -199,7 +213,7 @@ export class Dispatcher implements RequestSink, ConnectionOwner {
     if (this.#isWriting) return;
     this.#beginWrite();
     this.#frames.flush();
-    this.#append(request);
+    this.#append(uniformRequest(request));
     this.#isWriting = false;
   }
 
@@ -377,6 +391,7 @@ export class Dispatcher implements RequestSink, ConnectionOwner {
     this.keepalive.recordActivity(this.#nowMs);
     this.#timedOut = false;
     this.#isProbing = false;
+    this.#frameTimer.respondedMs = this.#nowMs;
     const reader = this.#reader;
     try {
       reader.reset(message);
@@ -402,8 +417,10 @@ export class Dispatcher implements RequestSink, ConnectionOwner {
       else this.observer.onControlResponse(reader);
       return;
     }
-    const index = this.#inFlight.indexOf(reader.id);
-    const call = this.#inFlight.release(reader.id);
+    // The ids of control requests have made the reader's field a float.
+    const id = reader.id | 0;
+    const index = this.#inFlight.indexOf(id);
+    const call = this.#inFlight.release(id);
     if (call === undefined)
       throw new ProtocolError(`received a response with unknown request id ${reader.id}`);
     call.onRequestEnd?.(index, reader.status);

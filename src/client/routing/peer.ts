@@ -6,6 +6,7 @@ import { mapKeyOf } from '../../protocol/mapKey.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import type { Call } from '../calls/call.js';
 import { Dispatcher } from '../calls/dispatcher.js';
+import type { FrameTimer } from '../calls/frameTimer.js';
 import { SESSION_ID, type SessionTracker } from '../calls/readYourWrites.js';
 import type { Liveness } from '../connection/liveness.js';
 import type { ExpectedIdentity } from '../connection/nodeIdentity.js';
@@ -14,6 +15,7 @@ import type { ClientContext } from '../runtime.js';
 /** Receives the events of peers; implemented by the router. */
 export interface PeerOwner {
   readonly context: ClientContext;
+  readonly frameTimer: FrameTimer;
   readonly session: SessionTracker | undefined;
   /** The only peer, as long as no multi-node cluster is known. */
   readonly single: Peer | undefined;
@@ -101,7 +103,7 @@ export class Peer {
       onStalled: () => owner.onPeerStalled(),
       nextControlRequest: sync?.nextRequest,
     };
-    this.#createDispatcher = () => new Dispatcher(urls, context, observer);
+    this.#createDispatcher = () => new Dispatcher(urls, context, observer, owner.frameTimer);
   }
 
   /** The dispatcher, which connects on first access. */
@@ -139,6 +141,10 @@ export class Peer {
   /** Whether any call is in flight or queued. */
   get busy(): boolean {
     return this.#dispatcher?.busy === true;
+  }
+
+  get expectsResponse(): boolean {
+    return this.#dispatcher?.expectsResponse === true;
   }
 
   /** The node is being given a write. */

@@ -28,6 +28,7 @@ import { clientAddressOf, type Member, type Topology } from '../../topology/topo
 import { BatchCall } from '../calls/batchCall.js';
 import type { Call } from '../calls/call.js';
 import { Compressor } from '../calls/compression.js';
+import { FrameTimer } from '../calls/frameTimer.js';
 import type { SessionTracker } from '../calls/readYourWrites.js';
 import { SingleCall } from '../calls/singleCall.js';
 import { checkIdentity, type ExpectedIdentity } from '../connection/nodeIdentity.js';
@@ -54,6 +55,7 @@ export class Router implements CallRouter, PeerOwner {
   readonly seeds: readonly string[];
   readonly context: ClientContext;
   readonly session: SessionTracker | undefined;
+  readonly frameTimer: FrameTimer;
   readonly order = new WriteOrder();
   closed = false;
   /** Called when `nodeUrls` or the topology may have changed. */
@@ -72,6 +74,7 @@ export class Router implements CallRouter, PeerOwner {
   #discovered = false;
   /** False spares each call the search for an outage. */
   #mayBeCutOff = false;
+  #writeCount = 0;
   #polling = false;
   #lastPollMs = 0;
   #pollTimer: Timer | undefined;
@@ -86,6 +89,7 @@ export class Router implements CallRouter, PeerOwner {
     // Every connection emits `closed`; suppress those and emit one for the whole client.
     const onEvent: EventListener = (event) => void (event.type !== 'closed' && this.#emit(event));
     this.context = { ...context, onEvent };
+    this.frameTimer = new FrameTimer(context, () => this.#expectsResponses());
     this.#routingTable = new RoutingTable(context.zone, context.database);
     this.#retryQueue = new RetryQueue(context, this.order);
     if (context.gzip !== undefined && context.compressAboveBytes !== undefined)
@@ -133,8 +137,19 @@ export class Router implements CallRouter, PeerOwner {
     return peers;
   }
 
+  #expectsResponses(): boolean {
+    for (const peer of this.#peers.values()) if (peer.expectsResponse) return true;
+    return false;
+  }
+
+  /** While this number stays the same, no request has been sent, and no write submitted. */
+  get readOrder(): number {
+    return this.frameTimer.sentCount + this.#writeCount;
+  }
+
   /** Accepts a call. Never throws, and the call always settles by its deadline. */
   submit(call: Call, nowMs: number): void {
+    if (!call.readOnly) this.#writeCount++;
     if (this.#compressor === undefined) this.#send(call, nowMs);
     else this.#compressor.submit(call, () => this.#send(call, this.nowMs()));
   }

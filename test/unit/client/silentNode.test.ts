@@ -32,6 +32,8 @@ describe.each(READS)('%s', (_, read) => {
     expect(nodes.received('a')).toMatchObject([{ key }]);
     nodes.handshake('b');
     track(read(client, key));
+    // The frame waits one tick for a response of node a.
+    await env.tick();
     await env.tick();
     expect(nodes.received('b')).toMatchObject([{ key }]);
   });
