@@ -15,7 +15,7 @@ import { rowsJson, writeReport } from '../lib/report.js';
 import type { Feature } from './feature.js';
 import { installLibraries } from './libraries.js';
 import { Application, measureRow, type Timing } from './measure.js';
-import { type Result, rowsOf, summaryOf, tableOf } from './report.js';
+import { applicationRows, type Result, rowsOf, summaryOf, tableOf } from './report.js';
 import { FEATURES } from './rows/all.js';
 import { type Endpoints, type Environment, SETUPS, type SetupName } from './setups.js';
 import { SIDES, type SideName } from './sides.js';
@@ -103,6 +103,7 @@ async function main(): Promise<void> {
   print(`\n${summaryOf(results)}`);
   const rows = results.flatMap(rowsOf);
   writeReport('features', rows, about);
+  writeReport('application', applicationRows(results), about);
   print(`wrote ${rows.length} rows to bench/results/features.json after ${seconds()} s`);
   if (flags.json) process.stdout.write(rowsJson(rows));
 }

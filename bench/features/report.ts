@@ -1,5 +1,5 @@
 /** The tables of the benchmark, and its summary. */
-import { geometricMean, type Row, rateText, table, usText } from '../lib/report.js';
+import { cpuRow, geometricMean, type Row, rateText, table, usText } from '../lib/report.js';
 import type { Feature } from './feature.js';
 import type { Figures, RowFigures } from './measure.js';
 import type { SetupName } from './setups.js';
@@ -15,6 +15,12 @@ const REDIS: readonly SideName[] = ['ioredis', 'node-redis'];
 /** The sides that the columns of ratios refer to. */
 const RIVALS: readonly SideName[] = [...REDIS, 'etcd', 'lru-cache'];
 const WORST_ROWS = 5;
+/** The manual shows these rows beside the means. */
+const COMMON_ROWS = ['get, small object', 'set, small object', 'getOrSet, hit', 'getOrSet, miss'];
+const DEPLOYMENTS: Readonly<Record<string, readonly SetupName[]>> = {
+  'one node': ['one'],
+  'three nodes': ['three', 'multi-master'],
+};
 
 const oursOf = ({ figures }: Result): Figures | undefined => figures.orlop ?? figures.embedded;
 
@@ -100,6 +106,32 @@ export function summaryOf(results: readonly Result[]): string {
     ],
   ];
   return lines.flatMap(([name, text]) => (text ? `${name}: ${text}` : [])).join('\n');
+}
+
+/** The application's mean CPU time over `results`, with Orlop and with the cheaper Redis client. */
+function meanRows(name: string, results: readonly Result[]): Row[] {
+  const rowOf = (system: string, server: string, sides: readonly SideName[]): Row => {
+    const costs = results.map(({ figures }) =>
+      Math.min(...sides.flatMap((side) => figures[side]?.applicationUs ?? [])),
+    );
+    return { ...cpuRow(system, `application ${name}`, geometricMean(costs) * 1000), server };
+  };
+  if (results.length === 0) return [];
+  return [rowOf('orlop', 'Orlop', ['orlop']), rowOf('redis', REDIS.join(' or '), REDIS)];
+}
+
+/** The few rows that are published. Their `cpuUsPerOp` is that of the application. */
+export function applicationRows(results: readonly Result[]): Row[] {
+  return Object.entries(DEPLOYMENTS).flatMap(([title, setups]) => {
+    const compared = results.filter(
+      (it) => setups.includes(it.setup) && Number.isFinite(ratioOf(it, 'applicationUs', REDIS)),
+    );
+    const common = compared.filter(({ feature }) => COMMON_ROWS.includes(feature.name));
+    return [
+      ...common.flatMap((result) => meanRows(`${title}: ${result.feature.name}`, [result])),
+      ...meanRows(`${title}: geometric mean of ${compared.length} rows`, compared),
+    ];
+  });
 }
 
 /** The application's CPU time per call is `driverCpu` divided by `opsPerSecond`. */

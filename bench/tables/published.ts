@@ -36,6 +36,7 @@ const FILES = [
   'threads',
   'plain-client',
   'everyday',
+  'application',
 ];
 
 function publishedFile(name: string): string {

@@ -21,6 +21,13 @@ type Line = readonly [title: string, bench: string, scenario: RegExp, measure: M
 const LINES: readonly Line[] = [
   ["**One node:** CPU per GET over Orlop's protocol, 16 at a time", 'peers', /depth 16$/, CPU],
   ['the same, one at a time', 'peers', /depth 1$/, CPU],
+  [
+    "the application's CPU per `get` with Orlop's client, against ioredis or node-redis",
+    'application',
+    /one node: get, small/,
+    CPU,
+  ],
+  ["the same for all of the client's methods, as a mean", 'application', /one node: geo/, CPU],
   ['CPU per BullMQ job', 'jobs', /BullMQ, one node$/, CPU],
   [
     '**Three nodes with logs:** CPU per request of a Redis client that sends 2,000 a second',
@@ -35,6 +42,14 @@ const LINES: readonly Line[] = [
   ['p99.9 latency during the restart or the join', 'cluster-large', /tail$/, MS],
 ];
 
+/** The commands whose results are published under another name. */
+const COMMANDS: Readonly<Record<string, string>> = {
+  application: 'features',
+  cluster: 'cluster replication',
+  'cluster-large': 'cluster large',
+};
+const commandOf = (bench: string): string => `\`${COMMANDS[bench] ?? bench}\``;
+
 function rowOf(bench: string, scenario: RegExp, system: string): Row {
   const { rows } = readPublished<Row>(bench);
   const row = rows.find((it) => it.system === system && scenario.test(it.scenario));
@@ -45,8 +60,7 @@ function rowOf(bench: string, scenario: RegExp, system: string): Row {
 function cellsOf([title, bench, scenario, { of, text }]: Line): string[] {
   const figureOf = (system: string): number => of(rowOf(bench, scenario, system)) ?? Number.NaN;
   const [ours, theirs] = [figureOf('orlop'), figureOf('redis')];
-  const command = `\`${bench.replace('cluster-', 'cluster ')}\``;
-  return [title, text(ours), text(theirs), (ours / theirs).toFixed(2), command];
+  return [title, text(ours), text(theirs), (ours / theirs).toFixed(2), commandOf(bench)];
 }
 
 function threadsSentence(): string {
@@ -100,8 +114,7 @@ export function ratiosTable(): string {
   const lines = CHOICES.map(([title, bench, scenario, { of, text }, without]) => {
     const figureOf = (pattern: RegExp): number => of(rowOf(bench, pattern, 'orlop')) ?? Number.NaN;
     const [chosen, plain] = [figureOf(scenario), figureOf(without)];
-    const command = bench === 'cluster' ? 'cluster replication' : bench;
-    return [title, text(chosen), text(plain), (chosen / plain).toFixed(2), `\`${command}\``];
+    return [title, text(chosen), text(plain), (chosen / plain).toFixed(2), commandOf(bench)];
   });
   const table = markdownTable(['', 'with', 'without', 'ratio', '`npm run bench --`'], lines);
   const results = CHOICES.map(([, bench]) => readPublished(bench));

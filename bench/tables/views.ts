@@ -51,8 +51,8 @@ const peers: View = () => {
   );
 };
 
-/** The server CPU time of Orlop and of one peer for the workloads of a benchmark. */
-function cpuView(name: string, isShown = (_workload: string) => true): View {
+/** The CPU time with Orlop and with one peer for the workloads of a benchmark. */
+function cpuView(name: string, isShown = (_workload: string) => true, whose = 'server'): View {
   return () => {
     const rows = readPublished<Row>(name).rows.filter(({ scenario }) =>
       isShown(scenario.slice(name.length + 1)),
@@ -62,7 +62,7 @@ function cpuView(name: string, isShown = (_workload: string) => true): View {
       const ratio = times(ours?.cpuUsPerOp ?? Number.NaN, theirs?.cpuUsPerOp ?? Number.NaN);
       return [scenario.slice(name.length + 1), cpuText(ours), cpuText(theirs), ratio];
     });
-    const head = ['server CPU per operation', ...serversOf(rows), 'ratio'];
+    const head = [`${whose} CPU per operation`, ...serversOf(rows), 'ratio'];
     return withCaption(
       name,
       markdownTable(head, lines),
@@ -159,6 +159,7 @@ const tracePeers: View = () => {
 const VIEWS: Readonly<Record<string, View>> = {
   summary: summaryTable,
   peers,
+  application: cpuView('application', undefined, 'application'),
   commands,
   'plain-client': plainClient,
   everyday: cpuView('everyday'),

@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
-import { summaryOf } from '../../../bench/features/report.js';
+import { applicationRows, summaryOf } from '../../../bench/features/report.js';
 import { FEATURES } from '../../../bench/features/rows/all.js';
 import { packageFile } from '../../../src/base/packageRoot.js';
 import { Client } from '../../../src/client/client.js';
@@ -68,5 +68,10 @@ describe('the benchmark of features', () => {
     expect(summaryOf(results)).toContain(
       'application CPU, one node: geometric mean 0.50 of 2 rows\n    worst: 2.00 b; 0.13 a',
     );
+    const scenario = 'application one node: geometric mean of 2 rows';
+    expect(applicationRows(results)).toMatchObject([
+      { system: 'orlop', scenario, cpuUsPerOp: expect.closeTo(2) },
+      { system: 'redis', scenario, cpuUsPerOp: expect.closeTo(4) },
+    ]);
   });
 });
