@@ -91,7 +91,7 @@ describe('the specification matches the wire constants', () => {
         command.category === 'read' ? 'TOMBSTONE' : 'INSPECT',
         command.name === 'scan' ? 'INSPECT' : 'WITH_LEASES',
         command.name === 'merge' ? 'RETURN_OLD' : 'EDIT_RECORD',
-        ...['RANK', 'WITH_RANK', 'BASE', 'DIGEST', 'WITH_AGE'],
+        ...['RANK', 'WITH_RANK', 'BASE', 'DIGEST', 'WITH_AGE', 'EVICT'],
         ...(command.name === 'get'
           ? ['LIMIT', 'DELTA', 'INITIAL']
           : ['USAGE', 'OFFER', 'FINGERPRINT']),
