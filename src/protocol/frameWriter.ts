@@ -13,9 +13,10 @@ export class FrameWriter {
   view: DataView<ArrayBuffer>;
   #at = 0;
 
-  constructor(capacity = INITIAL_CAPACITY) {
-    this.bytes = new Uint8Array(capacity);
-    this.view = new DataView(this.bytes.buffer);
+  /** Takes the initial capacity, or the bytes to write into. */
+  constructor(room: number | Uint8Array<ArrayBuffer> = INITIAL_CAPACITY) {
+    this.bytes = typeof room === 'number' ? new Uint8Array(room) : room;
+    this.view = new DataView(this.bytes.buffer, this.bytes.byteOffset, this.bytes.length);
   }
 
   /** The write offset, which is also the number of bytes written. */

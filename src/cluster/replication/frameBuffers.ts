@@ -11,10 +11,10 @@ const PREFIX_BYTES = 96;
 const POOLED_BYTES = PREFIX_BYTES + FRAME_BYTES + 16 * 1024;
 
 /** It is held weakly, so that the collection after a load frees it. */
-let pool: WeakRef<ArrayBufferLike[]> | undefined;
+let pool: WeakRef<ArrayBuffer[]> | undefined;
 
 /** Returns uninitialized bytes. Unlike a `Buffer`, their `slice` makes a copy. */
-export function allocateFrame(length: number): Uint8Array {
+export function allocateFrame(length: number): Uint8Array<ArrayBuffer> {
   if (length >= FRAME_BYTES && PREFIX_BYTES + length <= POOLED_BYTES) {
     const buffer = pool?.deref()?.pop() ?? Buffer.allocUnsafeSlow(POOLED_BYTES).buffer;
     return new Uint8Array(buffer, PREFIX_BYTES, length);
@@ -25,7 +25,7 @@ export function allocateFrame(length: number): Uint8Array {
 
 /** Nothing may use the frame afterwards. */
 export function freeFrame({ buffer }: Uint8Array): void {
-  if (buffer.byteLength !== POOLED_BYTES) return;
+  if (buffer.byteLength !== POOLED_BYTES || !(buffer instanceof ArrayBuffer)) return;
   const buffers = pool?.deref();
   if (buffers === undefined) pool = new WeakRef([buffer]);
   else buffers.push(buffer);

@@ -26,6 +26,9 @@ import { copyShared } from '../../store/sharedMemoryCopy.js';
 /** Tombstone grace period in milliseconds. Must exceed the maximum age of a hint. */
 export const TOMBSTONE_GRACE_MS = 24 * 3600 * 1000;
 
+/** The most that a request adds to the key and the value of its record. */
+export const MAX_WRITE_OVERHEAD_BYTES = REQUEST_HEADER_BYTES + 2 * FIELD_BYTES;
+
 const TWO_32 = 2 ** 32;
 
 /** The current record of a feed reader. */

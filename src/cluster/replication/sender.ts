@@ -26,7 +26,11 @@ import { copyShared } from '../../store/sharedMemoryCopy.js';
 import { allocateFrame, FRAME_BYTES, freeFrame, withPrefix } from './frameBuffers.js';
 import { Outbox, type OutboxLimits } from './outbox.js';
 import { isRefusal, type RefusalDeps, removalsFor } from './refusedWrites.js';
-import { encodeReplicatedWrite, type FeedRecord } from './replicatedWrite.js';
+import {
+  encodeReplicatedWrite,
+  type FeedRecord,
+  MAX_WRITE_OVERHEAD_BYTES,
+} from './replicatedWrite.js';
 import { type LocalStore, WholeValues } from './wholeValues.js';
 
 export interface SenderDeps extends LocalStore, Pick<RefusalDeps, 'isDurable'> {
@@ -109,7 +113,9 @@ export class Sender {
   /** Created for the first BEHIND. */
   #fallback: { readonly sender: Sender; readonly values: WholeValues } | undefined;
   readonly #outbox: Outbox;
-  readonly #open = new FrameWriter(2 * FRAME_BYTES);
+  /** Small writes collect here, and are copied when their frame is closed. */
+  readonly #batch = new FrameWriter(2 * FRAME_BYTES + MAX_WRITE_OVERHEAD_BYTES);
+  #open = this.#batch;
   #openCount = 0;
   #openTopologyVersion = 0;
   readonly #frames = new Map<number, FrameState>();
@@ -180,7 +186,7 @@ export class Sender {
 
   /** Queues a feed record. */
   put(record: FeedRecord, nowMs: number): void {
-    this.#closeFrameIfNeeded(record.keyLength + record.valueLength);
+    this.#prepareFrame(record.keyLength + record.valueLength);
     if (record.kind === 'edit') this.sentEdits++;
     encodeReplicatedWrite(this.#open, this.#idOf(this.#outbox.end), record, nowMs);
     this.#afterAppend(1);
@@ -188,7 +194,7 @@ export class Sender {
 
   /** Queues a write that is already encoded as a request, or `count` of them in one frame. */
   putRequest(requests: Uint8Array, count = 1): void {
-    this.#closeFrameIfNeeded(requests.length);
+    this.#prepareFrame(requests.length);
     const id = this.#idOf(this.#outbox.end);
     let at = this.#open.extend(requests.length);
     const { bytes, view } = this.#open;
@@ -198,12 +204,31 @@ export class Sender {
     this.#afterAppend(count);
   }
 
-  /** A large write gets its own frame, so that its rejection does not affect other writes. */
-  #closeFrameIfNeeded(bytes: number): void {
-    if (bytes >= FRAME_BYTES) this.#closeFrame();
-    // A frame stays open while disconnected, but must not span two topology versions.
-    else if (!this.connected && this.#openTopologyVersion !== (this.#deps.topologyVersion?.() ?? 0))
+  /**
+   * A large write gets its own frame, so that its rejection does not affect other writes. It is
+   * encoded in place, because each copy would be garbage of its size.
+   */
+  #prepareFrame(bytes: number): void {
+    if (bytes >= FRAME_BYTES) {
       this.#closeFrame();
+      this.#open = new FrameWriter(allocateFrame(bytes + MAX_WRITE_OVERHEAD_BYTES));
+      return;
+    }
+    // A frame stays open while disconnected, but must not span two topology versions.
+    if (!this.connected && this.#openTopologyVersion !== (this.#deps.topologyVersion?.() ?? 0))
+      this.#closeFrame();
+  }
+
+  #takeOpenFrame(): Uint8Array {
+    const written = this.#open.frame();
+    if (this.#open !== this.#batch) {
+      this.#open = this.#batch;
+      return written;
+    }
+    const frame = allocateFrame(written.length);
+    frame.set(written);
+    this.#batch.clear();
+    return frame;
   }
 
   #afterAppend(count: number): void {
@@ -214,9 +239,7 @@ export class Sender {
 
   #closeFrame(): void {
     if (this.#openCount === 0) return;
-    const bytes = allocateFrame(this.#open.at);
-    bytes.set(this.#open.frame());
-    const frame = this.#outbox.add(bytes);
+    const frame = this.#outbox.add(this.#takeOpenFrame());
     const count = this.#openCount;
     const topologyVersion = this.#openTopologyVersion;
     this.#frames.set(frame, {
@@ -230,7 +253,6 @@ export class Sender {
       isDone: false,
     });
     this.#openCount = 0;
-    this.#open.clear(4 * FRAME_BYTES);
     this.#reportDropped();
   }
 

@@ -36,19 +36,20 @@ export function entryBytesOf(id: string, { key, record }: Hint): number {
   return HEADER_BYTES + id.length + key.length + record.length;
 }
 
-export function encodeEntry({ kind, id, sinceMs, hint }: HintEntry): Uint8Array<ArrayBuffer> {
-  const keyAt = HEADER_BYTES + id.length;
+/** The record is not copied, since a rewrite of the file encodes many large ones at once. */
+export type EncodedEntry = readonly [head: Uint8Array, record: Uint8Array];
+
+export function encodeEntry({ kind, id, sinceMs, hint }: HintEntry): EncodedEntry {
   // From Node's pool: a buffer of its own would cost more than all the rest.
-  const bytes = Buffer.allocUnsafe(entryBytesOf(id, hint));
-  bytes.writeUInt32LE(bytes.length, 0);
+  const bytes = Buffer.allocUnsafe(HEADER_BYTES + id.length + hint.key.length);
+  bytes.writeUInt32LE(entryBytesOf(id, hint), 0);
   bytes.writeUInt8(kind, 4);
   bytes.writeUInt8(id.length, 5);
   bytes.writeUInt16LE(hint.key.length, 6);
   bytes.writeBigUInt64LE(BigInt(Math.max(0, Math.floor(sinceMs))), 8);
   bytes.writeBigUInt64LE(hint.version, 16);
   bytes.write(id + hint.key, HEADER_BYTES, 'latin1');
-  bytes.set(hint.record, keyAt + hint.key.length);
-  return bytes;
+  return [bytes, hint.record];
 }
 
 /** Decodes consecutive entries; undefined if any is malformed. */

@@ -31,6 +31,7 @@ import {
   decodeEntries,
   ENTRY_ADD,
   ENTRY_REMOVE,
+  type EncodedEntry,
   encodeEntry,
   entryBytesOf,
   type Hint,
@@ -44,8 +45,11 @@ const HINT_MAGIC = 0x484c524f;
 const BLOCK_BYTES = 64 * 1024;
 /** The file is rewritten when it exceeds twice the live entries plus this slack. */
 const SLACK_BYTES = 4 * 1024 * 1024;
-/** More entries than this wait neither for a flush nor for the disk: the file is rewritten. */
-const MAX_PENDING_BYTES = 4 * 1024 * 1024;
+/**
+ * More entries than this wait neither for a flush nor for the disk: the file is rewritten. A flush
+ * may allocate ten times their size, so they get only a share of the memory of the hints.
+ */
+const MAX_PENDING = { bytes: 4 * 1024 * 1024, share: 1 / 8 };
 /** A step of a rewrite copies this much, and a multiple of the new entries so that it ends. */
 const COPY_BYTES = 64 * 1024;
 const COPY_FACTOR = 3;
@@ -100,6 +104,8 @@ export interface HintLocation {
 }
 
 export interface HintFileDeps extends HintLocation, Pick<Runtime, 'clock' | 'random'> {
+  /** The limit on the memory of the hints. */
+  readonly memoryBytes?: number | undefined;
   /** Called once on an I/O error. Nothing is written afterwards. */
   readonly onError: (error: unknown) => void;
 }
@@ -123,15 +129,16 @@ class Journal {
     writeFully(this.file, this.#blocks.header, 0);
   }
 
-  write(entries: readonly Uint8Array[]): void {
-    let first = 0;
+  write(entries: readonly EncodedEntry[]): void {
+    const parts: Uint8Array[] = [];
     let bytes = 0;
-    for (const [at, entry] of entries.entries()) {
-      bytes += entry.length;
+    for (const [at, [head, record]] of entries.entries()) {
+      parts.push(head, record);
+      bytes += head.length + record.length;
       if (bytes < BLOCK_BYTES && at < entries.length - 1) continue;
       const offset = this.#blocks.bytes;
-      writeFully(this.file, this.#blocks.next(entries.slice(first, at + 1)), offset);
-      [first, bytes] = [at + 1, 0];
+      writeFully(this.file, this.#blocks.next(parts.splice(0)), offset);
+      bytes = 0;
     }
   }
 }
@@ -141,7 +148,7 @@ export class HintFile implements HintJournal {
   #journal: Journal | undefined;
   /** The file that will replace `#journal`, and the hints that it still lacks. */
   #copy: { readonly journal: Journal; readonly hints: Iterator<AddressedHint> } | undefined;
-  #pending: Uint8Array[] = [];
+  #pending: EncodedEntry[] = [];
   #pendingBytes = 0;
   /** While this is set, no entries are kept, because the rewrite will have their result. */
   #needsRewrite = false;
@@ -150,7 +157,7 @@ export class HintFile implements HintJournal {
     this.#deps = deps;
   }
 
-  #encode(kind: number, id: string, hint: Hint, sinceMs: number): Uint8Array {
+  #encode(kind: number, id: string, hint: Hint, sinceMs: number): EncodedEntry {
     const { clock } = this.#deps;
     const ageMs = clock.monotonicMs() - sinceMs;
     return encodeEntry({ kind, id, hint, sinceMs: clock.nowMs() - ageMs });
@@ -166,17 +173,17 @@ export class HintFile implements HintJournal {
 
   #queue(kind: number, id: string, hint: Hint, sinceMs: number): void {
     if (this.#journal === undefined || this.#needsRewrite) return;
-    if (this.#pendingBytes > MAX_PENDING_BYTES) {
+    const { memoryBytes = Number.POSITIVE_INFINITY } = this.#deps;
+    if (this.#pendingBytes > Math.min(MAX_PENDING.bytes, MAX_PENDING.share * memoryBytes)) {
       this.#needsRewrite = true;
       this.#takePending();
       return;
     }
-    const entry = this.#encode(kind, id, hint, sinceMs);
-    this.#pending.push(entry);
-    this.#pendingBytes += entry.length;
+    this.#pending.push(this.#encode(kind, id, hint, sinceMs));
+    this.#pendingBytes += entryBytesOf(id, hint);
   }
 
-  #takePending(): Uint8Array[] {
+  #takePending(): EncodedEntry[] {
     this.#pendingBytes = 0;
     return this.#pending.splice(0);
   }
@@ -223,7 +230,7 @@ export class HintFile implements HintJournal {
   #continueCopy(maxBytes: number): void {
     if (this.#copy === undefined) return;
     const { journal, hints } = this.#copy;
-    const entries: Uint8Array[] = [];
+    const entries: EncodedEntry[] = [];
     let bytes = 0;
     while (bytes < maxBytes) {
       const next = hints.next();

@@ -45,7 +45,8 @@ export class HintStore {
         'failed to write the hint file; hints are now kept in memory only',
       );
     };
-    const file = new HintFile({ ...location, clock, random, onError });
+    const { memoryBytes } = limits;
+    const file = new HintFile({ ...location, clock, random, memoryBytes, onError });
     this.hints = new HintBuffer(limits, file);
     this.#file = file;
     this.#corruptBytes = this.#restore(location, clock, log);
