@@ -80,7 +80,9 @@ async function paceUntilQuiet(pacing: Pacing, timers: Timers, clock: Clock): Pro
       const lastBytes = bytes;
       bytes = bufferBytes();
       const isFast = Math.abs(bytes - lastBytes) > GROWTH_BYTES / 2;
-      delayMs = isFast ? POLL_MS.min : Math.min(2 * delayMs, POLL_MS.max);
+      // Near the limit, the first burst after a pause must not wait for a long poll.
+      const isNearLimit = limitBytes - process.memoryUsage.rss() < 2 * V8_GROWTH_BYTES;
+      delayMs = isFast || isNearLimit ? POLL_MS.min : Math.min(2 * delayMs, POLL_MS.max);
       liveBytes = Math.min(liveBytes, bytes);
       leastBytes = Math.min(leastBytes, bytes);
       if (bytes < liveBytes + GROWTH_BYTES) continue;
