@@ -1,7 +1,8 @@
 /**
- * The peak resident memory of three full nodes that are told that they have 512 MiB, under loads
- * that ignore errors and never wait for a reply. Nothing enforces the limit, so that a peak above
- * it can be read. The figure is the kernel's high-water mark: it needs Linux, but no quiet machine.
+ * The peak resident memory of three full nodes with a limit of 512 MiB, under loads that ignore
+ * errors and never wait for a reply. A cgroup enforces the limit where the machine allows one. The
+ * figure is the kernel's high-water mark, which also counts the pages of Node's own binary. It
+ * needs Linux, but no quiet machine.
  */
 import { once } from 'node:events';
 import { readFileSync, writeFileSync } from 'node:fs';
@@ -13,6 +14,7 @@ import { MIB } from '../../src/base/sizes.js';
 import { requestFrame } from '../../src/protocol/request.js';
 import { OP_GET, OP_HELLO, OP_SET, SOCKET_PATH, SUBPROTOCOL } from '../../src/protocol/wire.js';
 import { ORLOP } from '../lib/binaries.js';
+import { withMemoryLimit } from '../lib/cgroup.js';
 import { type Defer, withCleanup } from '../lib/cleanup.js';
 import { OrlopCluster } from '../lib/deployment/orlop.js';
 import { type Row, table, UNMEASURED } from '../lib/report.js';
@@ -153,7 +155,7 @@ const PHASES: readonly { name: string; loads: readonly Load[]; freezes?: true }[
   { name: 'floods with a frozen peer', loads: [...SMALL, ...LARGE, ...DURABLE], freezes: true },
 ];
 
-async function startNodes({ listener, node, defer }: Settings): Promise<Node[]> {
+async function startNodes({ listener, defer }: Settings, node?: string): Promise<Node[]> {
   const quota = ['--quota', `${DURABLE_DATABASE}=32mb:noeviction`];
   const flags = ['--memory-limit', `${LIMIT_MIB}mb`, '--listener', listener, ...quota];
   const options = { node, memoryMb: LIMIT_MIB / 4, hasLog: true, resp: 'all', flags } as const;
@@ -161,17 +163,27 @@ async function startNodes({ listener, node, defer }: Settings): Promise<Node[]> 
   return cluster.servers.map((server, n) => ({ server, respPort: cluster.respPort(n) }));
 }
 
-/** Returns the high-water mark, and starts a new one. */
-function takePeakBytes({ server: { pid } }: Node): number {
-  const kib = /^VmHWM:\s+(\d+) kB$/m.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))?.[1];
-  writeFileSync(`/proc/${pid}/clear_refs`, '5');
+/** Throws if the node has been killed. */
+function statusBytes({ server: { pid } }: Node, field: string): number {
+  const status = readFileSync(`/proc/${pid}/status`, 'utf8');
+  const kib = new RegExp(`^${field}:\\s+(\\d+) kB$`, 'm').exec(status)?.[1];
+  if (kib === undefined) throw new Error(`the node with the pid ${pid} has ended`);
   return Number(kib) * 1024;
+}
+
+/** Returns the high-water mark, and starts a new one. */
+function takePeakBytes(node: Node): number {
+  const bytes = statusBytes(node, 'VmHWM');
+  writeFileSync(`/proc/${node.server.pid}/clear_refs`, '5');
+  return bytes;
 }
 
 export async function benchContainer(settings: Settings): Promise<Row[]> {
   const phaseMs = 3 * settings.measuredMs;
   const peaks = new Map<string, number[]>();
-  const nodes = await startNodes(settings);
+  const program = settings.node ?? process.execPath;
+  const limited = withMemoryLimit(program, LIMIT_MIB * MIB, settings.defer);
+  const nodes = await startNodes(settings, limited ?? program);
   const [first, , last] = nodes as [Node, Node, Node];
   // These connections all go to the first node, fill the cluster, and stay until the end.
   for (let n = 0; n < IDLE_CONNECTIONS; n++) {
@@ -193,8 +205,11 @@ export async function benchContainer(settings: Settings): Promise<Row[]> {
     peaks.set(name, nodes.map(takePeakBytes));
   }
   const lines = [...peaks].map(([name, bytes]) => [name, ...bytes.map((it) => toMib(it))]);
+  lines.push(['of it, mapped programs', ...nodes.map((it) => toMib(statusBytes(it, 'RssFile')))]);
   settings.print(table([`peak MiB of ${LIMIT_MIB}`, 'node 1', 'node 2', 'node 3'], lines));
-  if ([...peaks.values()].flat().some((bytes) => bytes >= LIMIT_MIB * MIB)) process.exitCode = 1;
+  // The kernel can take back the pages of programs, so a cgroup kills no node for those.
+  if (limited !== undefined) settings.print('Each node had a cgroup, and none was killed.');
+  else if (Math.max(...[...peaks.values()].flat()) >= LIMIT_MIB * MIB) process.exitCode = 1;
   return [...peaks].map(([name, bytes]) => ({
     ...UNMEASURED,
     system: 'orlop',
