@@ -88,6 +88,7 @@ export const FLAG = {
   WITH_LEASES: 1 << 13,
   NO_VALUE: 1 << 14,
   WITH_RANK: 1 << 14,
+  EVICT: 1 << 14,
   PEEK: 1 << 15,
 } as const;
 
