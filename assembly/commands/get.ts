@@ -11,7 +11,7 @@ import {
 import { valueFingerprint } from "../memory/fingerprint";
 import { isRenewed, itemBaseVersion, itemType, itemVersion } from "../memory/item";
 import {
-  isAlive, isCleared, isExpired, isTombstone, isWithheld, replicatedVersion,
+  isAlive, isCleared, isExpired, isTombstone, isVisibleToPeers, isWithheld, replicatedVersion,
 } from "../memory/itemStatus";
 import { sampleRead, turnHitIntoMiss } from "../memory/keySample";
 import { awaitsDisk, isStub } from "../memory/stub";
@@ -96,7 +96,8 @@ function compareOffer(hash: u64, item: u32, offered: u64): u32 {
   // Any other version may add to siblings.
   if (isLive && itemType(item) == TYPE_SIBLINGS) return STATUS_BEHIND;
   const version = item == 0 ? 0 : replicatedVersion(item);
-  if (version > offered) return STATUS_EXISTS;
+  // No walk lists a lapsed item, so the peer must not wait for it to replace the older copy.
+  if (version > offered) return isVisibleToPeers(item) ? STATUS_EXISTS : STATUS_NOT_FOUND;
   if (version == offered) {
     const isEqual = valueFingerprint(item) == u32(field(FLAG_FINGERPRINT));
     return isEqual ? STATUS_OK : STATUS_VERSION_MISMATCH;

@@ -279,7 +279,8 @@ export class KeyComparison {
         cursor = next;
       } while (cursor !== 0n && (++pages < reader.depth || bytes < to.window.bytes));
       const differences = yield* this.#findAll(frames, to, skipped);
-      const copied = yield* this.#resolve(differences.flatMap(({ keys }) => keys));
+      const keys = differences.flatMap((it) => it.keys);
+      const copied = yield* this.#resolve(keys, from === this.#target);
       const offered = sumOf(differences, (it) => it.offered);
       this.#lacksAll ||= from === this.#source && copied >= SAMPLE_KEYS && copied === offered;
     } while (cursor !== 0n);
@@ -335,15 +336,19 @@ export class KeyComparison {
   /**
    * Fetches the source's records of the keys in which it is ahead, and reports the others as
    * surplus. Two values of one version get both. Returns the number of keys fetched.
+   *
+   * A dead item that only the walk of the target has found is lapsed. The source may sweep it
+   * before it is fetched, so the target's key is surplus too.
    */
-  *#resolve(keys: Differences['keys']): Task<number> {
+  *#resolve(keys: Differences['keys'], isTargetWalk: boolean): Task<number> {
     const { onSurplus } = this.#options;
     const missing: Uint8Array[] = [];
     for (const { offer, source, target } of keys) {
       const { version } = target;
       const isTie = source.isLive && target.isLive && source.version === version;
       if (source.version > version || isTie) missing.push(offer);
-      if (source.version <= version && onSurplus !== undefined)
+      const isSurplus = source.version <= version || (isTargetWalk && !source.isLive);
+      if (isSurplus && onSurplus !== undefined)
         yield* onSurplus({ key: keyOf(offer), version, isLiveAtSource: source.isLive });
     }
     yield* this.#fetcher.fetch(missing);

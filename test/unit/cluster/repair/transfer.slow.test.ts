@@ -14,6 +14,7 @@ import {
 } from '../../../../src/cluster/repair/batches.js';
 import { type TransferOptions, transfer } from '../../../../src/cluster/repair/transfer.js';
 import { MAX_WINDOW_BYTES } from '../../../../src/cluster/repair/transferWindow.js';
+import { TOMBSTONE_GRACE_MS } from '../../../../src/cluster/replication/replicatedWrite.js';
 import { UNKNOWN } from '../../../../src/persistence/wal/positionTable.js';
 import { ManualTimers } from '../../../support/manualTimers.js';
 import { MIB, Rig } from '../../../support/rig.js';
@@ -201,34 +202,57 @@ describe('a store that lacks one key in a hundred', () => {
   });
 
   test.each(['source', 'target'])('has its durable keys compared as fast at the %s', (self) => {
-    const timers = new ManualTimers();
-    const [source, target] = [whole, lacking()];
-    const local = new Link(timers, self === 'source' ? source : target, 0).store;
-    const remote = new Link(timers, self === 'source' ? target : source, FAR_MS).store;
-    const context = {
-      clock: timers,
-      timers,
-      view: { self, unsharded: 0, durable: ALL_DATABASES },
-      client: { storeOf: () => remote },
-      sendLocal: local.send,
-      sendLocalBatch: local.sendBatch,
-    } as unknown as DurableContext;
-    const records = new RecordBuffer();
-    const comparison = new KeyComparison(context, {
-      source: 'source',
-      target: 'target',
-      partitions: { has: () => true },
-      records,
-      onOversized: () => expect.fail(),
-      onSurplus: () => expect.fail(),
-      onStep: () => pause(timers, 0),
-      shouldContinue: () => true,
-    });
-    const { elapsedMs } = run(timers, comparison.run());
+    const target = lacking();
+    const { elapsedMs, records, surplus } = compareKeys(whole, target, self);
     // One page at a time would take three round trips for each.
     expect(elapsedMs / FAR_MS).toBeLessThan(30);
+    expect(surplus).toEqual([]);
     const [entry] = records.takeEntries([[0, UNKNOWN]]);
     target.send(recordsOf(entry ?? expect.fail()));
     expect(target.store.stats().items).toBe(LONG_KEYS);
   });
 });
+
+test.each([
+  { what: 'tombstone', flags: FLAG.TOMBSTONE },
+  { what: 'value', flags: 0 },
+])('a key is surplus if the source has a later $what that has expired, but is not swept', (it) => {
+  const source = open();
+  const write = { op: OP.MERGE, key: 'key 0', version: FIRST_VERSION + 10n };
+  const flags = FLAG.VERSION | FLAG.EXPIRY | it.flags;
+  source.call({ ...write, flags, expiryMs: source.nowMs + 1000 });
+  source.nowMs += 2 * TOMBSTONE_GRACE_MS;
+  const target = fill(open(), 1, () => 10);
+  expect(compareKeys(source, target, 'source').surplus).toEqual(['key 0']);
+});
+
+/** Compares the durable keys of two stores on the node `self`. */
+function compareKeys(source: Rig, target: Rig, self: string) {
+  const timers = new ManualTimers();
+  const local = new Link(timers, self === 'source' ? source : target, 0).store;
+  const remote = new Link(timers, self === 'source' ? target : source, FAR_MS).store;
+  const context = {
+    clock: timers,
+    timers,
+    view: { self, unsharded: 0, durable: ALL_DATABASES },
+    client: { storeOf: () => remote },
+    sendLocal: local.send,
+    sendLocalBatch: local.sendBatch,
+  } as unknown as DurableContext;
+  const records = new RecordBuffer();
+  const surplus: string[] = [];
+  const comparison = new KeyComparison(context, {
+    source: 'source',
+    target: 'target',
+    partitions: { has: () => true },
+    records,
+    onOversized: () => expect.fail(),
+    onSurplus({ key }) {
+      surplus.push(Buffer.from(key).toString());
+      return pause(timers, 0);
+    },
+    onStep: () => pause(timers, 0),
+    shouldContinue: () => true,
+  });
+  return { elapsedMs: run(timers, comparison.run()).elapsedMs, records, surplus };
+}
