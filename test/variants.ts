@@ -14,6 +14,8 @@ export const VARIANT_FILES: Readonly<Record<string, string>> = {
   'e2e/counting/requests': 'unit/pipeline/requestStats/requestTracker',
   'e2e/backup/backup': 'e2e/backup/clusterBackup',
   'e2e/persistence/calls': 'e2e/calls',
+  'e2e/durable/backupMoment': 'e2e/backup/clusterBackup',
+  'e2e/durable/longCalls': 'e2e/durable/transactions',
   'e2e/cluster/databases': 'e2e/databases',
   'e2e/cluster/layoutChanges': 'sim/durable',
   'e2e/replication/leases': 'e2e/getOrSet',

@@ -28,12 +28,14 @@ const NIGHTLY = [
 const VARIANTS = [
   'join-leave',
   'rolling',
+  'handover',
   'kill-all',
   'short-cut',
   'stop',
   'lock',
   'strong-rolling',
   'strong-replace',
+  'transports',
   'transports-restart',
   'info-burst',
 ];
