@@ -6,7 +6,7 @@ import { execFileSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import { packageFile } from '../../../src/base/packageRoot.js';
 import { connect } from '../../../src/client/index.js';
 import { readKeyFile } from '../../../src/config/keys.js';
@@ -96,7 +96,9 @@ describe.each(STORED_RELEASES)('the release %s', (release) => {
       // The keys can be listed only after the first repair.
       const list = () => fetch(`${cluster.at(n).httpUrl}/v1/keys?limit=1`);
       await expect.poll(async () => (await list()).status).toBe(200);
-      await expectContents(cluster.at(n), expected.cluster);
+      // On a starved machine a node can lose its majority for a moment. Only an error is retried.
+      const read = () => readContents({ server: cluster.at(n), connect });
+      expect(await vi.waitFor(read, { timeout: 30_000, interval: 500 })).toEqual(expected.cluster);
     };
     await startAndRead(0);
     for (const name of MEMBERS) await waitUntilCompacted(folder, name);
