@@ -92,7 +92,8 @@ it('ioredis, node-redis, redis-py and Sidekiq go on after their node is killed',
     `orlop ${HOST} ${master} ${HOST} ${port}`,
     `orlop-db2 ${HOST} ${master} ${HOST} ${next}`,
   ];
-  await expect.poll(() => events).toEqual(others.map(eventsAt));
+  // Either name can switch first, since news of a death and the new topology arrive separately.
+  await expect.poll(() => events.map((it) => it.toSorted())).toEqual(others.map(eventsAt));
 });
 
 // By default, redis-py 7.4 and 8.1 retry a stopped sentinel for seconds before they ask the next.
