@@ -96,7 +96,7 @@ function compareOffer(hash: u64, item: u32, offered: u64): u32 {
   // Any other version may add to siblings.
   if (isLive && itemType(item) == TYPE_SIBLINGS) return STATUS_BEHIND;
   const version = item == 0 ? 0 : replicatedVersion(item);
-  // No walk lists a lapsed item, so the peer must not wait for it to replace the older copy.
+  // No walk lists an expired tombstone, so the peer must not wait for it to replace its copy.
   if (version > offered) return isVisibleToPeers(item) ? STATUS_EXISTS : STATUS_NOT_FOUND;
   if (version == offered) {
     const isEqual = valueFingerprint(item) == u32(field(FLAG_FINGERPRINT));

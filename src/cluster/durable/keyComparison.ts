@@ -337,7 +337,7 @@ export class KeyComparison {
    * Fetches the source's records of the keys in which it is ahead, and reports the others as
    * surplus. Two values of one version get both. Returns the number of keys fetched.
    *
-   * A dead item that only the walk of the target has found is lapsed. The source may sweep it
+   * A dead item that only the walk of the target has found has expired. The source may sweep it
    * before it is fetched, so the target's key is surplus too.
    */
   *#resolve(keys: Differences['keys'], isTargetWalk: boolean): Task<number> {

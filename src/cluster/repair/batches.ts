@@ -30,7 +30,7 @@ export const OFFER = {
   newer: STATUS.EXISTS,
   /** It has this version with other contents. */
   tied: STATUS.VERSION_MISMATCH,
-  /** It lacks this version, which its eviction watermark or a lapsed later item covers. */
+  /** It lacks this version, which its eviction watermark or an expired tombstone covers. */
   evicted: STATUS.NOT_FOUND,
   /** It lacks this version otherwise, or has siblings, which any version may add to. */
   missing: STATUS.BEHIND,
