@@ -100,6 +100,16 @@ test('dead buffers do not pile up', async () => {
   });
 });
 
+test('the pacing goes on while the process has no file descriptor left', async () => {
+  vi.mocked(process.memoryUsage.rss).mockImplementation(() => {
+    throw new Error('EMFILE: too many open files, uv_resident_set_memory');
+  });
+  await run(2, 1, () => {
+    thread.deadBytes += MIB;
+    expect(thread.deadBytes).toBeLessThan(12 * MIB);
+  });
+});
+
 test('buffers that stay alive cause one collection, and one trim', async () => {
   await run(1, 1);
   thread.liveBytes = 50 * MIB;
