@@ -402,6 +402,9 @@ export class Supervisor {
     // The thread may have left half a commit in the file, which only a new start can remove.
     if (main.log?.walState.activeFile.isLockedBy(thread.lane))
       main.fail(new Error('an I/O thread has ended while it wrote to the data log'));
+    // It may also have moved some positions past entries that no follower will get.
+    if (main.progress?.delegation.isCutting(thread.lane))
+      main.fail(new Error('an I/O thread has ended while it replicated a durable database'));
     // Frees the locks and memory that the dead thread's lane still holds in the store.
     main.guard(() => main.lane.recoverLane(thread.lane, main.clock.nowMs()));
     this.#notify();

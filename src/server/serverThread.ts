@@ -182,7 +182,7 @@ export class ServerThread implements ExchangeHost {
         timers,
         random: deps.random,
         maxBufferedBytes: limits.budget?.forwardingBytes,
-        ...(deps.makeLink && { makeLink: deps.makeLink }),
+        makeLink: deps.makeLink,
       });
     this.delivery = this.#createDelivery();
     this.pubSub = this.#createPubSub();

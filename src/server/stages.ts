@@ -1,5 +1,6 @@
 /** Assembles a thread's request pipeline from the stages that the node's configuration needs. */
 
+import { DelegatedStream } from '../cluster/durable/delegatedStream.js';
 import { ReplicaService, type ReplicaServiceDeps } from '../cluster/durable/replicaService.js';
 import { resyncService } from '../cluster/remote/resyncRequest.js';
 import { type WithholdDeps, withholdService } from '../cluster/remote/withholdRequest.js';
@@ -11,7 +12,6 @@ import { WriteAcks } from '../cluster/requests/quorum/writeAcks.js';
 import { rejectIncompleteScans } from '../cluster/requests/scanCheck.js';
 import { tokenService } from '../cluster/requests/tokenService.js';
 import { TopologyService } from '../cluster/requests/topologyService.js';
-import type { ReplicationProgress } from '../cluster/shared/replicationProgress.js';
 import type { Appender } from '../persistence/wal/appender.js';
 import { Pipeline, type PipelineDeps } from '../pipeline/pipeline.js';
 import { Durability, type DurabilityDeps } from '../pipeline/stages/durability.js';
@@ -29,6 +29,10 @@ import type { Store } from '../store/store.js';
 import type { ConnectStrong } from '../strong/keyspace.js';
 import { StrongStage, type StrongStageDeps } from '../strong/stage.js';
 import type { ClusterView } from '../topology/view.js';
+
+type ClusterDeps = Pick<CoordinatorDeps, 'progress' | 'forwarder' | 'delivery' | 'sampler'> &
+  Pick<ReplicaServiceDeps, 'positions'> &
+  Pick<DirectStreamDeps, 'direct'>;
 
 export interface StagesDeps extends PipelineDeps {
   readonly store: PipelineDeps['store'] &
@@ -56,11 +60,7 @@ export interface StagesDeps extends PipelineDeps {
   readonly appender?: Appender | undefined;
   readonly tableBytes?: number | undefined;
   /** Absent on a node that can never have peers. */
-  readonly cluster?:
-    | (Pick<CoordinatorDeps, 'progress' | 'forwarder' | 'delivery' | 'sampler'> &
-        Pick<ReplicaServiceDeps, 'positions'> &
-        Pick<DirectStreamDeps, 'direct'>)
-    | undefined;
+  readonly cluster?: ClusterDeps | undefined;
 }
 
 /**
@@ -102,17 +102,19 @@ function addServices(pipeline: Pipeline, deps: StagesDeps): void {
   pipeline.use(() => new Services(services.filter((service) => service !== undefined)));
 }
 
-function addReplicatorWakers(pipeline: Pipeline, deps: StagesDeps, progress: ReplicationProgress) {
+function addReplicatorWakers(pipeline: Pipeline, deps: StagesDeps, cluster: ClusterDeps): void {
   const { lane, view } = deps;
-  // The main thread sends the writes of durable databases.
+  const { progress, direct } = cluster;
+  // A serving thread sends its durable writes to the other owners, but not to remote clusters.
   const onWrites = (): void => {
-    if (view.durable !== 0) progress.wakeups.wakeIfAsleep();
+    if (view.durable !== 0 && (direct === undefined || progress.shares.readsAll))
+      progress.wakeups.wakeIfAsleep();
   };
   pipeline.use(() => new FeedWaker(lane, onWrites));
   pipeline.use(() => new FeedWaker(lane, () => progress.wakeups.requestRelease(), BURST_BYTES));
 }
 
-function createDirectStream(deps: StagesDeps, cluster: NonNullable<StagesDeps['cluster']>) {
+function createDirectStream(deps: StagesDeps, cluster: ClusterDeps): DirectStream {
   const { store, lane } = deps;
   const feeds = store.hasFeeds ? store.openFeeds(lane.index, 'peers') : [];
   return new DirectStream({
@@ -140,7 +142,7 @@ function addHandOver(pipeline: Pipeline, deps: StagesDeps, stream?: DirectStream
 }
 
 export function buildPipeline(deps: StagesDeps): Pipeline {
-  const { view, cluster, lane, log, clock, timers, maxPipelinedBytes: maxHeldBytes } = deps;
+  const { cluster, lane, log } = deps;
   let feeds: readonly FeedReader[] | undefined;
   const wakeReplicator = (): void => {
     feeds ??= deps.store.openFeeds(lane.index, 'peers');
@@ -151,47 +153,48 @@ export function buildPipeline(deps: StagesDeps): Pipeline {
   if (log && deps.tier)
     pipeline.use(() => new FeedWaker(lane, () => log.walState.wake(), TIER_WAKE_BYTES));
   if (log) pipeline.use(() => new FeedWaker(lane, () => log.walState.wakeIfAsleep()));
-  if (cluster) addReplicatorWakers(pipeline, deps, cluster.progress);
+  if (cluster) addReplicatorWakers(pipeline, deps, cluster);
   addServices(pipeline, deps);
   const { connectStrong: connect } = deps;
   const onCostlyScan: StrongStageDeps['onCostlyScan'] = ({ principal }) =>
     pipeline.recordOverBudget(principal, 'scan');
   if (connect) pipeline.use(() => new StrongStage({ ...deps, connect, onCostlyScan }));
-  const stream = cluster && createDirectStream(deps, cluster);
-  const acks =
-    cluster &&
-    stream &&
-    pipeline.use(
-      (deliver) =>
-        new WriteAcks({
-          progress: cluster.progress,
-          view,
-          clock,
-          timers,
-          maxHeldBytes,
-          feedIndexes: lane.arenaLanes.map(
-            (_, arena) => lane.index * lane.arenaLanes.length + arena,
-          ),
-          heads: () => lane.arenaLanes.map(({ feedHead }) => feedHead),
-          stream,
-          handOver: () => pipeline.handOver(),
-          deliver,
-        }),
-    );
-  addHandOver(pipeline, deps, stream);
-  if (cluster) pipeline.use((deliver) => new AckCollector(timers, deliver));
-  if (cluster !== undefined && acks !== undefined) addRouting(pipeline, deps, cluster, acks);
+  if (cluster === undefined) addHandOver(pipeline, deps);
+  else addReplication(pipeline, deps, cluster);
   return pipeline;
+}
+
+/** Adds the stages that send a thread's writes to its peers, and wait for those. */
+function addReplication(pipeline: Pipeline, deps: StagesDeps, cluster: ClusterDeps): void {
+  const { lane, timers, maxPipelinedBytes: maxHeldBytes } = deps;
+  const stream = createDirectStream(deps, cluster);
+  const durableStream = pipeline.use(() => new DelegatedStream({ ...deps, ...cluster }));
+  const shared = { ...deps, ...cluster, durableStream };
+  const acks = pipeline.use(
+    (deliver) =>
+      new WriteAcks({
+        ...shared,
+        maxHeldBytes,
+        feedIndexes: lane.arenaLanes.map((_, arena) => lane.index * lane.arenaLanes.length + arena),
+        heads: () => lane.arenaLanes.map(({ feedHead }) => feedHead),
+        stream,
+        handOver: () => pipeline.handOver(),
+        deliver,
+      }),
+  );
+  addHandOver(pipeline, deps, stream);
+  pipeline.use((deliver) => new AckCollector(timers, deliver));
+  const durableAcks = pipeline.use(() => new DurableAcks({ ...shared, pipeline }));
+  addRouting(pipeline, deps, cluster, { acks, durableAcks });
 }
 
 function addRouting(
   pipeline: Pipeline,
   deps: StagesDeps,
-  cluster: NonNullable<StagesDeps['cluster']>,
-  acks: WriteAcks,
+  cluster: ClusterDeps,
+  { acks, durableAcks }: Pick<CoordinatorDeps, 'acks' | 'durableAcks'>,
 ): void {
   const { view, lane, clock, timers, maxPipelinedBytes: maxHeldBytes } = deps;
-  const durableAcks = pipeline.use(() => new DurableAcks({ ...deps, ...cluster, pipeline }));
   const scanDeps = { view, progress: cluster.progress, deliver: pipeline.respond.bind(pipeline) };
   pipeline.use(() => ({
     request: (session, frame) => rejectIncompleteScans(scanDeps, session, frame),

@@ -87,8 +87,11 @@ export class FeedReader {
   /** Offset in `memory` and length of the records found by `nextSpan`. */
   spanAt = 0;
   spanBytes = 0;
-  /** Lets another reader of this tail, on this thread, read the records before they are freed. */
-  beforeRelease: (() => void) | undefined;
+  /**
+   * Lets the other readers of this tail read the records before they are freed. It may return the
+   * position of one on another thread, whose unread records are then kept.
+   */
+  beforeRelease: (() => number | undefined) | undefined;
 
   readonly #words: Uint32Array<SharedArrayBuffer>;
   readonly #versions: BigUint64Array<SharedArrayBuffer>;
@@ -242,9 +245,14 @@ export class FeedReader {
     this.#marked = this.head;
   }
 
+  /** The bytes that have been published after a position. */
+  bytesAfter(position: number): number {
+    return (this.head - position) >>> 0;
+  }
+
   /** Whether the records that this reader has yet to read fill half of the ring. */
   get isHalfUnread(): boolean {
-    return (this.head - this.#position) >>> 0 > this.#ringMask / 2;
+    return this.bytesAfter(this.#position) > this.#ringMask / 2;
   }
 
   /** Bytes published but not released, excluding a padding record at the tail. */
@@ -346,7 +354,8 @@ export class FeedReader {
 
   /** Returns the space of all records read so far to the lane, invalidating views of them. */
   release(): void {
-    this.beforeRelease?.();
-    Atomics.store(this.#words, this.#tailWord, this.#position);
+    const kept = this.beforeRelease?.() ?? this.#position;
+    const isBehind = ((kept - this.#position) | 0) < 0;
+    Atomics.store(this.#words, this.#tailWord, isBehind ? kept : this.#position);
   }
 }

@@ -28,6 +28,7 @@ import {
   type SharedClusterState,
 } from '../../src/cluster/sharedClusterState.js';
 import type { LinkDatagram } from '../../src/cluster/transport/controlLink.js';
+import type { Link, PeerLinkDeps } from '../../src/cluster/transport/peerLink.js';
 import type { Config } from '../../src/config/config.js';
 import { drainNode } from '../../src/node/drain.js';
 import { FieldSweeper } from '../../src/node/fieldSweeper.js';
@@ -45,6 +46,7 @@ import { RequestReader } from '../../src/protocol/requestReader.js';
 import { ResponseReader } from '../../src/protocol/responseReader.js';
 import type { SessionToken } from '../../src/protocol/sessionToken.js';
 import { STATUS } from '../../src/protocol/status.js';
+import { OP_DURABLE, REQUEST_OPCODE_AT } from '../../src/protocol/wire.js';
 import { RedisCallRunner, type RunnerQueue } from '../../src/redis/calls/callRunner.js';
 import { CLIENT, type Principal, principalOfPeer } from '../../src/security/principal.js';
 import { ServerThread } from '../../src/server/serverThread.js';
@@ -215,6 +217,8 @@ function createRemotes({ config, files }: FullNodeDeps, parts: ReplicationParts)
 
 export class FullNode implements Process {
   readonly view = new ClusterView();
+  /** Further delays for the durable entries that the serving threads send, by lane. */
+  readonly durableDelaysMs = new Map<number, number>();
   readonly #deps: FullNodeDeps;
   readonly #sharedState: SharedState;
   readonly #clusterState: SharedClusterState;
@@ -258,7 +262,7 @@ export class FullNode implements Process {
   }
 
   #createThread(lane: StoreLane, view: ClusterView): ServerThread {
-    const { host, config, network, volume, threads = 0 } = this.#deps;
+    const { host, config, volume, threads = 0 } = this.#deps;
     const { clock, timers, random } = host;
     const scripts = localScripts();
     return new ServerThread({
@@ -266,7 +270,7 @@ export class FullNode implements Process {
       clock,
       timers,
       random,
-      makeLink: (linkDeps) => network.link(host, linkDeps),
+      makeLink: (linkDeps) => this.#threadLink(linkDeps, lane.index),
       connectStrong: this.#strong?.connect,
       lane,
       sharedState: this.#sharedState,
@@ -286,6 +290,22 @@ export class FullNode implements Process {
       log: volume.log,
       onFailure: fail,
     });
+  }
+
+  /** A link that carries durable entries has the delay of the main thread's replication links. */
+  #threadLink(linkDeps: PeerLinkDeps, lane: number): Link {
+    const { network, host, replicationDelayMs } = this.#deps;
+    let isDurable = false;
+    const onUp: PeerLinkDeps['onUp'] = (send, ...rest) => {
+      const inspect = (frame: Uint8Array): void => {
+        isDurable ||= frame[REQUEST_OPCODE_AT] === OP_DURABLE;
+        send(frame);
+      };
+      linkDeps.onUp(inspect, ...rest);
+    };
+    const delayMs = (): number =>
+      (replicationDelayMs?.(linkDeps.host) ?? 0) + (this.durableDelaysMs.get(lane) ?? 0);
+    return network.link(host, { ...linkDeps, onUp }, () => (isDurable ? delayMs() : 0));
   }
 
   #createIoThread(index: number): ServerThread {

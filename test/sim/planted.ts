@@ -89,10 +89,24 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
     from: 5,
   },
   'durable-without-quorum': {
-    file: 'src/cluster/durable/master.js',
+    file: 'src/cluster/durable/entryStream.js',
     find: 'follower.linked.has(partition) && follower.awaitedRound > round',
     replace: 'follower.linked.has(partition)',
     description: 'a durable write is acknowledged once it has been sent',
+    scenario: 'queue',
+  },
+  'sender-not-awaited': {
+    file: 'src/cluster/durable/delegator.js',
+    find: 'if (round !== DELIVERED) this.#followers[row]?.awaitSender',
+    replace: 'if (false) this.#followers[row]?.awaitSender',
+    description: "the main thread takes a serving thread's last entries for delivered",
+    scenario: 'queue',
+  },
+  'two-senders': {
+    file: 'src/cluster/durable/delegatedStream.js',
+    find: '!this.#isSender() && this.#shared.isSending',
+    replace: 'false',
+    description: 'a thread sends entries while those of another are still under way',
     scenario: 'queue',
   },
   'takeover-from-too-few': {

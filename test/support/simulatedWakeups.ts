@@ -8,6 +8,7 @@ import type { ReplicationProgress } from '../../src/cluster/shared/replicationPr
  */
 export function simulateWakeups(progress: ReplicationProgress, timers: Timers): void {
   simulateFutex(progress.wakeups.wake, timers);
+  simulateFutex(progress.delegation.cutRequests, timers);
 }
 
 /** The same for a futex whose waiters and notifiers all use this instance. */

@@ -67,6 +67,8 @@ import { applyLocally } from './replicaService.js';
 const BACKLOG_FACTOR = 8;
 /** While the rate limit holds up a copy, the catch-up wakes this often to send its backlog. */
 const MAX_PAUSE_MS = 20;
+const OUTRUN_MESSAGE =
+  'durable databases are written faster than a peer copies them; starting again';
 
 /**
  * Builds the MERGE of a rollback, which stores this node's state of a key (`own`) again with a
@@ -152,7 +154,12 @@ export class CatchUp {
     this.#partitions = partitions;
     this.#startRound = master.cutRound;
     this.#window = new TransferWindow(context.clock);
-    this.#backlog = { entries: [], bytes: 0, maxBytes: BACKLOG_FACTOR * context.limits.capacity };
+    this.#backlog = {
+      entries: [],
+      bytes: 0,
+      maxBytes: BACKLOG_FACTOR * context.limits.capacity,
+      onOutrun: () => context.log.warn({ peer: follower.id }, OUTRUN_MESSAGE),
+    };
     const perSecond = context.migrationRate();
     this.#bandwidth = new TokenBucket(context.clock, { perSecond, burstSeconds: 1 });
   }

@@ -20,6 +20,7 @@ import {
   type PositionTable,
   UNKNOWN,
 } from '../../persistence/wal/positionTable.js';
+import { changeSequence } from '../../store/consistentCut.js';
 import type { FeedReader } from '../../store/feedReader.js';
 import type { StoreLane } from '../../store/lane.js';
 import type { Store } from '../../store/store.js';
@@ -33,9 +34,10 @@ import { Forwarder, type ForwarderDeps } from '../transport/forwarder.js';
 import { RPC_TOPICS, type Rpc } from '../transport/rpc.js';
 import type { DurableContext } from './context.js';
 import { CutReader } from './cutReader.js';
+import { Delegator } from './delegator.js';
 import { type DurableStatus, durableStatusOf } from './durableStatus.js';
 import { Master } from './master.js';
-import { clearRequests, restorationCodec } from './messages.js';
+import { restorationCodec } from './messages.js';
 import { PartitionLogs } from './partitionLogs.js';
 import { StampExchange, type StampExchangeDeps } from './stampExchange.js';
 import { firstTermOf, Takeover } from './takeover.js';
@@ -117,6 +119,7 @@ export class DurableReplication {
   readonly #context: DurableContext;
   readonly #forwarder: Forwarder;
   readonly #master: Master;
+  readonly #delegator: Delegator;
   readonly #stamps: StampExchange;
   /** The peers with which this node has exchanged stamps since its start; see `askAll`. */
   readonly #checkedPeers = new Map<string, boolean>();
@@ -138,7 +141,6 @@ export class DurableReplication {
    */
   #doubtfulVersion: number | undefined;
   #cutWaiters: (() => void)[] = [];
-  #clears: Uint8Array | undefined;
   #down: readonly string[];
   #unsteadySinceMs: number | undefined;
   /**
@@ -153,7 +155,7 @@ export class DurableReplication {
 
   constructor(deps: DurableReplicationDeps) {
     this.#deps = deps;
-    const { view, progress, timers, rpc, clusterClear } = deps;
+    const { view, progress, timers, rpc } = deps;
     this.#stepSoon = coalesce(timers, () => this.#step());
     const isBusy = (id: string): boolean => deps.progress.peers.isBusy(id, view.self);
     this.#forwarder = new Forwarder({ ...deps, self: () => view.self, isBusy });
@@ -162,7 +164,7 @@ export class DurableReplication {
       logs: new PartitionLogs(progress.durable.logMemory, deps.positions, deps.lane),
       arenas: deps.store.arenas.length,
       forwarder: this.#forwarder,
-      clears: () => (this.#clears ??= clearRequests(clusterClear.versions, view.durable)),
+      clears: () => this.#reader.clears,
       migrationRate: () => deps.migrationRate() / this.masters.length,
       isUrgent: () => this.isUrgent,
       afterCut: (callback) => {
@@ -170,8 +172,14 @@ export class DurableReplication {
         this.#stepSoon();
       },
     };
-    this.#master = new Master(this.#context, () => this.#reviewSoon());
+    this.#master = new Master(this.#context, {
+      onChange: () => this.#reviewSoon(),
+      onAck: () => this.#delegator.delegateIfAtRest(),
+      mayDefer: () => !this.#delegator.isSteady,
+    });
     this.#feeds = deps.store.openAllFeeds('peers');
+    const stream = { master: this.#master, feeds: this.#feeds, reader: () => this.#reader };
+    this.#delegator = new Delegator({ ...deps, ...stream });
     this.#term = this.#createTerm();
     this.#firstTopology = this.#term.topology;
     const { earlierTopology } = deps;
@@ -205,7 +213,7 @@ export class DurableReplication {
       logs: this.#context.logs,
       runId: this.#deps.progress.runId,
       topologyDigest: () => this.#term.digest,
-      changeSequence: () => this.#reader.sequence,
+      changeSequence: () => changeSequence(this.#feeds),
       onOutdated: () => {
         if (this.#mayHaveForgotten()) this.#doubtfulVersion = version;
       },
@@ -214,6 +222,7 @@ export class DurableReplication {
 
   stop(): void {
     this.#isStopped = true;
+    this.#delegator.isSteady = false;
     this.#timer?.cancel();
     this.#cutRetry?.cancel();
     for (const follower of this.#master.followers.values()) follower.unlinkAll();
@@ -231,20 +240,31 @@ export class DurableReplication {
     return (this.#settled?.databases ?? 0) & this.#term.databases;
   }
 
-  /** Takes a cut and sends the writes before it. If no cut is possible now, it retries in 1 ms. */
+  /**
+   * Takes a cut and sends the writes before it, or has the thread do so that is sending already. If
+   * no cut is possible now, it retries in 1 ms.
+   */
   pump(): void {
     if (this.#isStopped) return;
-    if (this.#master.replicate(this.#reader)) {
+    this.#deps.progress.delegation.isUrgent = this.isUrgent;
+    if (this.#delegator.requestCut()) return;
+    if (this.#delegator.recall() && this.#master.replicate(this.#reader)) {
       for (const waiter of this.#cutWaiters.splice(0)) waiter();
+      this.#delegator.delegateIfAtRest();
       return;
     }
     this.#cutRetry?.cancel();
     this.#cutRetry = this.#deps.timers.after(1, () => this.pump());
   }
 
-  /** The fan-out calls this before it releases the records of a feed; see `CutReader`. */
-  beforeRelease(feedIndex: number): void {
+  /**
+   * The fan-out calls this before it releases the records of a feed; see `CutReader`. Returns the
+   * position from which they must be kept, if there is one.
+   */
+  beforeRelease(feedIndex: number): number | undefined {
+    if (this.#delegator.isDelegated) return this.#deps.progress.delegation.positionOf(feedIndex);
     this.#reader.readAll(feedIndex);
+    return undefined;
   }
 
   /**
@@ -261,13 +281,12 @@ export class DurableReplication {
   }
 
   get isSending(): boolean {
-    return this.#master.isSending();
+    return this.#delegator.isSending;
   }
 
   /** The latest round up to which a peer has all writes of the durable partitions that it owns. */
   deliveredRound(id: string): number {
-    const { awaitedRound, missedRound } = this.#master.followerOf(id);
-    return Math.min(this.#master.cutRound, awaitedRound - 1, missedRound - 1);
+    return this.#delegator.deliveredRound(this.#master.followerOf(id));
   }
 
   /** Whether all peers have the writes from before the latest topology. */
@@ -277,21 +296,13 @@ export class DurableReplication {
   }
 
   #createReader(databases: number): CutReader {
-    const { view, clock } = this.#deps;
-    const master = this.#master;
     return new CutReader({
-      clock,
+      ...this.#deps,
       feeds: this.#feeds,
       topology: this.#term.topology,
       databases,
-      // A master replicates even the merges that peers have sent it, since those come from a
-      // restore, a remote cluster or a rollback. In other partitions, a peer's merges are the
-      // master's stream and are skipped, while a local write is kept for `Master.discard`.
-      accepts: (partition, { fromPeer, memory, keyAt, valueAt }) =>
-        master.sets.has(partition) || (!fromPeer && view.isDurable(memory, keyAt, valueAt)),
-      onClear: () => {
-        this.#clears = undefined;
-      },
+      sets: this.#master.sets,
+      clearVersions: () => this.#deps.clusterClear.versions,
     });
   }
 
@@ -326,6 +337,7 @@ export class DurableReplication {
    */
   onTopology(): void {
     const { view, progress } = this.#deps;
+    this.#delegator.isSteady = false;
     const before = this.#term;
     const term = this.#createTerm();
     this.#term = term;
@@ -336,7 +348,6 @@ export class DurableReplication {
     this.#master.retain(isNext && schemeOf(term) === schemeOf(before) ? term.own : new Map());
     if (term.databases !== before.databases) this.#noteOrigins(before.topology, before.sets);
     this.#forwarder.setPeers(view.peers);
-    this.#clears = undefined;
     this.#unsteadySinceMs = undefined;
     this.#publish(term.startMs);
     this.#reviewSoon();
@@ -403,6 +414,7 @@ export class DurableReplication {
   }
 
   #reviewSoon(): void {
+    this.#delegator.isSteady = false;
     this.#reviewAtMs = 0;
     this.#stepSoon();
   }
@@ -429,11 +441,13 @@ export class DurableReplication {
     if (isOpen) progress.durable.settledVersion = version;
     if (mayClaim && nowMs >= term.takeoverAtMs) this.#takeOver(term, nowMs);
     this.#master.abandonOverdue();
-    if (nowMs >= this.#reviewAtMs) {
+    // A thread that is still cutting has kept `pump` from recalling the stream.
+    if (nowMs >= this.#reviewAtMs && !this.#delegator.isDelegated) {
       this.#reviewAtMs = this.#master.catchUp(nowMs);
       this.#publish(nowMs);
     }
-    let delayMs = this.#reviewAtMs - nowMs;
+    this.#delegator.isSteady = isOpen && nowMs < this.#reviewAtMs && this.#isSteady(term);
+    let delayMs = Math.max(1, this.#reviewAtMs - nowMs);
     if (this.#unsteadySinceMs !== undefined || !isOpen) {
       const ageMs = nowMs - (this.#unsteadySinceMs ?? term.startMs);
       delayMs = Math.min(delayMs, MAX_RETRY_MS, POLL_MS + ageMs / 4);
@@ -441,6 +455,16 @@ export class DurableReplication {
     this.#timer?.cancel();
     if (Number.isFinite(delayMs))
       this.#timer = timers.after(Math.ceil(delayMs), () => this.#step()).unref();
+  }
+
+  /** Whether nothing but entries is due. A migration or a demoted owner may need a promise. */
+  #isSteady({ topology, own, distinctSets }: Term): boolean {
+    const { view, progress } = this.#deps;
+    const isInSync = ({ master, owners, holders }: ReplicaSet): boolean =>
+      master !== view.self || holders.inSync.length === owners.length;
+    const master = this.#master;
+    if (own.size === 0 || master.sets.size < own.size || master.hasLaggingOwners) return false;
+    return progress.shares.isOpen && !topology.previous && distinctSets.every(isInSync);
   }
 
   /**

@@ -20,7 +20,7 @@ import { suspend, type Task } from '../../base/task.js';
 import type { Timer } from '../../base/timers.js';
 import { STATUS } from '../../protocol/status.js';
 import type { Topology } from '../../topology/topology.js';
-import { type DurableContext, randomId } from './context.js';
+import { randomId, type StreamContext } from './context.js';
 import {
   type Batch,
   batchOfEarlyPart,
@@ -50,6 +50,7 @@ export interface Backlog {
   bytes: number;
   /** When `bytes` exceeds this, the catch-up is abandoned, and another begins. */
   maxBytes: number;
+  readonly onOutrun: () => void;
   /** The catch-up's subject and progress, for the status. Unset until it begins to copy. */
   stage?: { readonly subject: 'keys' | 'large collections'; readonly meter: ProgressMeter };
 }
@@ -74,10 +75,8 @@ const WINDOW_BYTES = 32 * PART_BYTES;
  */
 const DEFERRAL_MS = 10;
 const MAX_DEFERRALS = 5;
-const TIMEOUT_MS = 5_000;
+export const BATCH_TIMEOUT_MS = 5_000;
 const RETRY_MS = { min: 10, max: 1_000 };
-const OUTRUN_MESSAGE =
-  'durable databases are written faster than a peer copies them; starting again';
 
 export class Follower {
   readonly id: string;
@@ -93,7 +92,7 @@ export class Follower {
   missedRound = Number.POSITIVE_INFINITY;
   /** No catch-up starts before this time on the monotonic clock. */
   retryAtMs = 0;
-  readonly #context: DurableContext;
+  readonly #context: StreamContext;
   readonly #events: FollowerEvents;
   /**
    * The partitions whose new entries are queued: those that are linked, and those that will be once
@@ -105,12 +104,14 @@ export class Follower {
   #queue: Unit[] = [];
   #queuedBytes = 0;
   #isAppending = false;
+  /** Stands first in the queue, for the entries that a serving thread is still delivering. */
+  #senderUnit: Unit | undefined;
   #deferral: Timer | undefined;
   #sentClears = NO_BYTES;
   #failures = 0;
   #lastRound = 0;
 
-  constructor(context: DurableContext, id: string, events: FollowerEvents) {
+  constructor(context: StreamContext, id: string, events: FollowerEvents) {
     this.id = id;
     this.#context = context;
     this.#events = events;
@@ -120,6 +121,47 @@ export class Follower {
   /** The round of the oldest queued entry that the follower has not acknowledged, or infinity. */
   get awaitedRound(): number {
     return this.#queue[0]?.round ?? Number.POSITIVE_INFINITY;
+  }
+
+  get queuedBytes(): number {
+    return this.#queuedBytes;
+  }
+
+  get claimId(): number {
+    return this.#claim;
+  }
+
+  /** Continues the main thread's stream, in which the follower has all entries of `partitions`. */
+  adopt(claimId: number, partitions: Iterable<number>): void {
+    this.#claim = claimId;
+    for (const partition of partitions) {
+      this.#streamed.add(partition);
+      this.linked.add(partition);
+    }
+  }
+
+  /**
+   * Holds new entries back until `onSenderDone`, because a serving thread is still delivering
+   * those from `round` on.
+   */
+  awaitSender(round: number): void {
+    invariant(this.#queue.length === 0, "a serving thread's entries precede those in the queue");
+    if (this.#streamed.size === 0) {
+      this.missedRound = Math.min(this.missedRound, round);
+      return;
+    }
+    this.#senderUnit = { round, entries: [], bytes: 0 };
+    this.#queue.push(this.#senderUnit);
+    this.#isAppending = true;
+  }
+
+  get awaitsSender(): boolean {
+    return this.#senderUnit !== undefined && this.#queue[0] === this.#senderUnit;
+  }
+
+  onSenderDone(): void {
+    invariant(this.awaitsSender, 'only entries that were awaited are reported as delivered');
+    this.#onAppended(1, 0);
   }
 
   isUnlinked(partition: number): boolean {
@@ -194,7 +236,7 @@ export class Follower {
     // Writes are faster than the copy. Since they are being made, the other owners are a quorum,
     // and nothing waits for this follower. So the catch-up starts again, and writes are not slowed
     // down.
-    this.#context.log.warn({ peer: this.id }, OUTRUN_MESSAGE);
+    backlog.onOutrun();
     this.unlink(entry.partition);
     this.backOff();
   }
@@ -297,26 +339,28 @@ export class Follower {
     const entries = queue.slice(0, count).flatMap((unit) => unit.entries);
     const clears = this.#context.clears();
     const body = encodeBatch({
-      preamble: clears === this.#sentClears ? NO_BYTES : clears,
+      preamble: Buffer.compare(clears, this.#sentClears) === 0 ? NO_BYTES : clears,
       entries,
     });
     this.#sentClears = clears;
     this.#isAppending = true;
     this.#call(KIND.append, body, (_, status) => {
       if (queue !== this.#queue) return;
-      if (status !== STATUS.OK) {
-        this.#noteRefusal(status);
-        this.unlinkAll();
-        return;
-      }
-      this.#isAppending = false;
-      this.#queuedBytes -= bytes;
-      invariant(this.#queuedBytes >= 0, 'a follower acknowledges only bytes that were queued');
-      const { round } = queue[count - 1] as Unit;
-      for (const { onAck } of queue.splice(0, count)) onAck?.();
-      this.#events.onAck(this, round);
-      this.#append();
+      this.#noteRefusal(status);
+      if (status === STATUS.OK) this.#onAppended(count, bytes);
+      else this.unlinkAll();
     });
+  }
+
+  /** The follower has acknowledged the first `count` units of the queue. */
+  #onAppended(count: number, bytes: number): void {
+    this.#isAppending = false;
+    this.#queuedBytes -= bytes;
+    invariant(this.#queuedBytes >= 0, 'a follower acknowledges only bytes that were queued');
+    const { round } = this.#queue[count - 1] as Unit;
+    for (const { onAck } of this.#queue.splice(0, count)) onAck?.();
+    this.#events.onAck(this, round);
+    this.#append();
   }
 
   #call(kind: number, body: Uint8Array, callback: Callback): void {
@@ -331,7 +375,7 @@ export class Follower {
       timers.soon(() => this.#endCall(undefined, STATUS.UNAVAILABLE));
       return;
     }
-    const deadlineMs = clock.monotonicMs() + TIMEOUT_MS;
+    const deadlineMs = clock.monotonicMs() + BATCH_TIMEOUT_MS;
     const next = Math.min(offset + WINDOW_BYTES, message.body.length);
     let at = offset;
     // Only the last part's response is awaited. If an earlier part is lost, the follower sees a gap

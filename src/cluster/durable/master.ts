@@ -1,35 +1,13 @@
 /**
- * The durable partitions that this node has taken over: their entries, followers and quorums.
- *
- *   a cut ─▶ one entry per partition ─▶ followers ─▶ a quorum has them ─▶ the round is committed
- *
- * A *round* is a value of a counter that all threads of the node share, and that rises with each
- * cut. A thread notes the round after a write, and replies once the committed round has passed it.
- * There is one committed round for all partitions, so a request need not say which of them it has
- * written. The price is that a partition without a quorum delays the replies of the others.
+ * The durable partitions that this node has taken over. To their stream (`entryStream.ts`), it adds
+ * what only the main thread does: following the topology, catch-ups and promises.
  */
-import { invariant } from '../../base/invariant.js';
 import { hasQuorum, type Quorum, type ReplicaSet } from '../../topology/replicaSets.js';
 import { SERVES } from '../shared/durableState.js';
 import { CatchUp } from './catchUp.js';
-import { type DurableContext, randomId } from './context.js';
-import type { CutReader } from './cutReader.js';
-import { Follower } from './follower.js';
-import { createEntry, type Entry } from './partitionLogs.js';
-
-/** An entry that no quorum has yet. */
-interface Uncommitted {
-  readonly round: number;
-  readonly partition: number;
-  /**
-   * The replica set under which the write may have been routed: a thread can still be using the
-   * previous topology. The entry is committed once a quorum of this set or of the current one has
-   * it.
-   */
-  readonly set: ReplicaSet;
-  /** When the entry was sent, on the monotonic clock. */
-  readonly sinceMs: number;
-}
+import type { DurableContext } from './context.js';
+import { EntryStream, type StreamEvents } from './entryStream.js';
+import type { Follower } from './follower.js';
 
 /**
  * How long an entry may wait for its quorum, and so hold up the replies of other partitions. That
@@ -37,50 +15,30 @@ interface Uncommitted {
  */
 const QUORUM_WAIT_MS = 4_000;
 
-export class Master {
-  /** The partitions that this node has taken over, with their replica sets. */
-  readonly sets = new Map<number, ReplicaSet>();
+export class Master extends EntryStream {
   /**
    * The partitions of `sets` that this node is giving up. They take no more writes, and their last
    * entries are still delivered under their old quorums.
    */
   readonly draining = new Set<number>();
-  readonly followers = new Map<string, Follower>();
-  /** The round of the latest cut. */
-  cutRound = 0;
+  /** Whether the last `catchUp` has found an owner that is not linked in all its partitions. */
+  hasLaggingOwners = false;
   readonly #context: DurableContext;
-  readonly #onChange: () => void;
-  /**
-   * `sets` as it was before the latest topology changes, for as long as a thread may still route
-   * writes by the old topology. `release` drops it.
-   */
-  #earlierSets: ReadonlyMap<number, ReplicaSet> | undefined;
-  #uncommitted: Uncommitted[] = [];
   /**
    * For each owner that a promise relies on, the round in which the promise was made. Later writes
    * meet the promised quorum anyway, and the owner must have acknowledged the earlier ones.
    */
   readonly #promises = new Map<string, number>();
 
-  constructor(context: DurableContext, onChange: () => void) {
+  constructor(context: DurableContext, events: StreamEvents) {
+    super(context, events);
     this.#context = context;
-    this.#onChange = onChange;
   }
-
-  readonly followerOf = (id: string): Follower => {
-    let follower = this.followers.get(id);
-    if (follower === undefined) {
-      const events = { onAck: this.#onAck, onChange: this.#onChange, quorumWaitMs: this.#waitMs };
-      follower = new Follower(this.#context, id, events);
-      this.followers.set(id, follower);
-    }
-    return follower;
-  };
 
   /** Follows a topology change. The partitions that are not in `kept` begin to drain. */
   retain(kept: ReadonlyMap<number, ReplicaSet>): void {
     this.#promises.clear();
-    this.#earlierSets ??= new Map(this.sets);
+    this.earlierSets ??= new Map(this.sets);
     for (const [partition, { owners }] of this.sets) {
       const set = this.draining.has(partition) ? undefined : kept.get(partition);
       if (set === undefined) this.draining.add(partition);
@@ -121,145 +79,34 @@ export class Master {
         for (const partition of this.draining) logs.positions.setMaster(partition, false);
       });
     this.draining.clear();
-    this.#earlierSets = undefined;
+    this.earlierSets = undefined;
     for (const id of this.followers.keys())
       if (this.#context.view.memberOf(id) === undefined) this.followers.delete(id);
   }
-
-  /** Sends the writes up to a new cut. Returns false if none can be taken now. */
-  replicate(reader: CutReader): boolean {
-    const { progress, logs, clock } = this.#context;
-    const round = progress.beginRound();
-    const entries: Entry[] = [];
-    const isCut = reader.takeCut((partition, records) => {
-      if (!this.sets.has(partition)) return this.discard(partition);
-      const previous = logs.positionOf(partition);
-      // The index normally is the core's count of durable changes. But the core does not count
-      // those of a database for which this node lacks the quota, and the index must rise even then.
-      const index = Math.max(logs.positions.indexOf(reader.sequence), previous.index + 1);
-      entries.push(createEntry(partition, previous, { ...previous, index }, records));
-    });
-    if (!isCut) return false;
-    // The cache's fan-out begins rounds too, so these writes may be of any round since the previous
-    // cut. The entries get the earliest of those, so that none of them is committed too soon.
-    if (entries.length > 0) this.#send(this.cutRound + 1, entries, clock.monotonicMs());
-    logs.positions.replicatedIndex = logs.positions.indexOf(reader.sequence);
-    this.cutRound = round;
-    this.commit();
-    return true;
-  }
-
-  #send(round: number, entries: readonly Entry[], sinceMs: number): void {
-    for (const entry of entries) {
-      this.#context.logs.append(entry);
-      const set = (this.#earlierSets ?? this.sets).get(entry.partition);
-      invariant(set !== undefined, 'a partition with an entry has a replica set');
-      if (set === undefined) continue;
-      this.#uncommitted.push({ round, partition: entry.partition, set, sinceMs });
-    }
-    for (const [id, follower] of this.followers) {
-      const owned = entries.filter(({ partition }) =>
-        this.sets.get(partition)?.owners.includes(id),
-      );
-      follower.put(round, owned);
-    }
-    this.#resumeNeeded(entries);
-  }
-
-  /**
-   * Commits what an acknowledgement allows. If the entries were committed already, the quorum did
-   * not need this follower. It is then the slower one, and is sent fewer and larger batches.
-   */
-  readonly #onAck = (follower: Follower, round: number): void => {
-    if (round < (this.#uncommitted[0]?.round ?? Number.POSITIVE_INFINITY)) {
-      follower.defer();
-      this.#resumeNeeded(this.#uncommitted);
-    }
-    this.commit();
-  };
-
-  /** Ends the deferral of the followers of each partition that has no quorum without them. */
-  #resumeNeeded(waiting: readonly { readonly partition: number }[]): void {
-    for (const { partition } of waiting) {
-      const set = this.sets.get(partition) as ReplicaSet;
-      if (hasQuorum(set, (id) => this.has(id, partition) && !this.followers.get(id)?.isDeferred))
-        continue;
-      for (const id of set.owners) this.followers.get(id)?.resume();
-    }
-  }
-
-  /**
-   * Handles a write that this node has made to a partition without being its master. The write is
-   * not replicated, and its request gets an unknown outcome.
-   */
-  discard(partition: number): void {
-    const { logs, progress, random } = this.#context;
-    // A claim of this node's own makes the real master's next batch fail. That master then finds an
-    // inexact position, compares the keys, and rolls the write back.
-    logs.claim([partition], randomId(random));
-    logs.change(() => logs.markInexact(partition));
-    progress.durable.markLost(progress.beginRound());
-  }
-
-  /**
-   * Whether an owner, which may be this node, has a partition's entries up to a round. Without a
-   * round, whether the owner is linked.
-   */
-  has(id: string, partition: number, round = 0): boolean {
-    const follower = this.followers.get(id);
-    if (follower === undefined) return id === this.#context.view.self;
-    return follower.linked.has(partition) && follower.awaitedRound > round;
-  }
-
-  #hasQuorum(partition: number, round = 0, set = this.sets.get(partition) as ReplicaSet): boolean {
-    return hasQuorum(set, (id) => this.has(id, partition, round));
-  }
-
-  /** Advances the committed round to just before the oldest entry that still lacks a quorum. */
-  commit(): void {
-    const { progress } = this.#context;
-    const waiting = this.#uncommitted;
-    const count = waiting.findIndex(
-      ({ partition, round, set }) =>
-        !this.#hasQuorum(partition, round) && !this.#hasQuorum(partition, round, set),
-    );
-    waiting.splice(0, count < 0 ? waiting.length : count);
-    progress.durable.setCommittedRound(waiting[0] ? waiting[0].round - 1 : this.cutRound);
-  }
-
-  readonly #waitMs = (): number => {
-    const [oldest] = this.#uncommitted;
-    return oldest === undefined ? 0 : this.#context.clock.monotonicMs() - oldest.sinceMs;
-  };
 
   /**
    * Stops waiting for the partitions that have had no quorum for `QUORUM_WAIT_MS`. The waiting
    * requests get an unknown outcome, because their writes stay in the store and may yet be copied.
    */
   abandonOverdue(): void {
-    if (this.#waitMs() >= QUORUM_WAIT_MS) this.#abandon((partition) => !this.#hasQuorum(partition));
+    if (this.quorumWaitMs() >= QUORUM_WAIT_MS)
+      this.#abandon((partition) => !this.hasQuorum(partition));
   }
 
   #abandon(isLost: (partition: number) => boolean): void {
     const { progress } = this.#context;
-    const rest = this.#uncommitted.filter(({ partition }) => !isLost(partition));
-    if (rest.length === this.#uncommitted.length) return;
+    const rest = this.uncommitted.filter(({ partition }) => !isLost(partition));
+    if (rest.length === this.uncommitted.length) return;
     progress.durable.markLost(progress.beginRound());
-    this.#uncommitted = rest;
+    this.uncommitted = rest;
     this.commit();
-  }
-
-  /** Whether a follower has yet to acknowledge entries up to this round that it was sent. */
-  isSending(round = Number.MAX_SAFE_INTEGER): boolean {
-    for (const { awaitedRound } of this.followers.values()) if (awaitedRound <= round) return true;
-    return false;
   }
 
   /** Which requests this node can serve for a partition, as a value of `SERVES`. */
   serves(partition: number): number {
     const set = this.sets.get(partition);
     if (set === undefined || this.draining.has(partition)) return SERVES.nothing;
-    return this.#hasQuorum(partition) ? SERVES.writes : SERVES.reads;
+    return this.hasQuorum(partition) ? SERVES.writes : SERVES.reads;
   }
 
   /** The partitions in which each follower is not linked. */
@@ -280,6 +127,7 @@ export class Master {
   catchUp(nowMs: number): number {
     const { view, propose } = this.#context;
     const lagging = this.lagging();
+    this.hasLaggingOwners = lagging.size > 0;
     let dueMs = Number.POSITIVE_INFINITY;
     for (const [id, follower] of this.followers) {
       if (!lagging.has(follower)) follower.missedRound = Number.POSITIVE_INFINITY;
@@ -339,9 +187,9 @@ export class Master {
       }
     }
     ids.delete(this.#context.view.self);
-    // Every poll during a migration repeats the promise, and `#onChange` costs a pass over all
+    // Every poll during a migration repeats the promise, and `onChange` costs a pass over all
     // partitions. So it is called only if the promise is new.
-    if (hasChanged) this.#onChange();
+    if (hasChanged) this.events.onChange();
     return [...ids].every((id) => this.followerOf(id).awaitedRound > (this.#promises.get(id) ?? 0));
   }
 }

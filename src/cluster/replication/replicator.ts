@@ -35,7 +35,7 @@ export interface DurableStream extends DurableProgress {
   readonly isUrgent: boolean;
   pump(): void;
   hurry(): void;
-  beforeRelease(feedIndex: number): void;
+  beforeRelease(feedIndex: number): number | undefined;
 }
 
 export interface ReplicatorDeps extends Omit<PeerStateDeps, 'failover'>, NodeContext {
@@ -107,7 +107,7 @@ export class Replicator {
     for (const [index, feed] of feeds.entries()) {
       feed.beforeRelease = () => {
         this.#deps.beforeRelease?.(index);
-        this.#deps.durable()?.beforeRelease(index);
+        return this.#deps.durable()?.beforeRelease(index);
       };
     }
     return feeds;
@@ -288,7 +288,7 @@ export class Replicator {
     }
   }
 
-  /** Durable databases and remote clusters get no write from the thread that made it. */
+  /** Remote clusters get no write from the thread that made it, and durable databases not each. */
   readonly #hasWork = (): boolean =>
     this.#fanOut.hasLeftRecords ||
     ((this.#deps.durable() ?? this.#deps.remotes) !== undefined && this.#hasUnread());

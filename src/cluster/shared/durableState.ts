@@ -2,7 +2,6 @@
  * The state of the durable databases that the threads of a node share (`../durable/`). The pages of
  * a node without such a database are never written.
  */
-import { invariant } from '../../base/invariant.js';
 import { SLOTS } from '../../base/slot.js';
 import type { Wakeups } from './wakeups.js';
 
@@ -25,7 +24,7 @@ const LOST_ROUND = 1;
 const SETTLED_VERSION = 2;
 const PHASE_WORD = 6;
 
-/** Only the main thread writes, except to `logMemory`. */
+/** Only the main thread writes, except to `logMemory` and to the rounds. */
 export class DurableState {
   readonly logMemory: Uint8Array<SharedArrayBuffer>;
   readonly #longs: BigUint64Array<SharedArrayBuffer>;
@@ -50,15 +49,26 @@ export class DurableState {
   }
 
   /** Each write from before this round is on a quorum, or has been reported with `markLost`. */
-  setCommittedRound(round: number): void {
-    const before = Atomics.exchange(this.#longs, COMMITTED_ROUND, BigInt(round));
-    invariant(before <= round, 'the committed round never decreases');
-    if (before < round) this.#wakeups.notifyAck();
+  get committedRound(): number {
+    return Number(Atomics.load(this.#longs, COMMITTED_ROUND));
+  }
+
+  /** After a recall of the stream, the main thread and the last sender both count quorums. */
+  raiseCommittedRound(round: number): void {
+    if (this.#raise(COMMITTED_ROUND, BigInt(round))) this.#wakeups.notifyAck();
+  }
+
+  #raise(index: number, round: bigint): boolean {
+    for (;;) {
+      const before = Atomics.load(this.#longs, index);
+      if (before >= round) return false;
+      if (Atomics.compareExchange(this.#longs, index, before, round) === before) return true;
+    }
   }
 
   /** Some write from before this round may never reach a quorum. */
   markLost(round: number): void {
-    Atomics.store(this.#longs, LOST_ROUND, BigInt(round));
+    this.#raise(LOST_ROUND, BigInt(round));
   }
 
   /** The latest topology version, once this node has given up the roles of earlier ones; else 0. */

@@ -4,9 +4,11 @@
  *
  *   0 run id u64 | 8 round u64 | 16 number of feeds i32 | 20 `ReplicaState`
  *   28 resync requests i32 | 32 completed resyncs i32 | 36 ended failover i32 | 64 `Wakeups`
- *   128 `ClockState` | 192 `PeerRows`, `DurableState`, `ForwardedWrites` and `FeedShares`
+ *   128 `ClockState` | 192 `PeerRows`, `DurableState`, `ForwardedWrites`, `FeedShares`
+ *   and `Delegation`
  */
 import { ClockState } from './clockState.js';
+import { Delegation, delegationBytes } from './delegation.js';
 import { DURABLE_STATE_BYTES, DurableState } from './durableState.js';
 import { FeedShares, feedSharesBytes } from './feedShares.js';
 import { FORWARDED_WRITES_BYTES, ForwardedWrites } from './forwardedWrites.js';
@@ -26,6 +28,9 @@ const CLOCKS_AT = 128;
 const PEERS_AT = 192;
 const TRAILER_BYTES = DURABLE_STATE_BYTES + FORWARDED_WRITES_BYTES;
 
+const delegationAt = (feeds: number): number =>
+  PEERS_AT + peerRowsBytes(feeds) + TRAILER_BYTES + feedSharesBytes(feeds);
+
 /** A view of the shared buffer. Each thread constructs its own. */
 export class ReplicationProgress {
   readonly buffer: SharedArrayBuffer;
@@ -36,6 +41,7 @@ export class ReplicationProgress {
   readonly durable: DurableState;
   readonly forwardedWrites: ForwardedWrites;
   readonly shares: FeedShares;
+  readonly delegation: Delegation;
   readonly #words: Int32Array<SharedArrayBuffer>;
   readonly #longs: BigUint64Array<SharedArrayBuffer>;
 
@@ -52,12 +58,12 @@ export class ReplicationProgress {
     this.durable = new DurableState(buffer, rowsEnd, this.wakeups);
     this.forwardedWrites = new ForwardedWrites(buffer, rowsEnd + DURABLE_STATE_BYTES);
     this.shares = new FeedShares(buffer, rowsEnd + TRAILER_BYTES, this.wakeups);
+    this.delegation = new Delegation(buffer, delegationAt(feeds), feeds);
   }
 
   /** Allocates the shared buffer. `runId` is 16 hex digits. */
   static create(feeds: number, runId = NO_RUN_ID, maxSkewMs = Infinity): ReplicationProgress {
-    const bytes = PEERS_AT + peerRowsBytes(feeds) + TRAILER_BYTES + feedSharesBytes(feeds);
-    const buffer = new SharedArrayBuffer(bytes);
+    const buffer = new SharedArrayBuffer(delegationAt(feeds) + delegationBytes(feeds));
     new Int32Array(buffer)[FEEDS] = feeds;
     const progress = new ReplicationProgress(buffer);
     progress.#longs[RUN_ID_AT / 8] = BigInt(`0x${runId}`);
@@ -74,7 +80,7 @@ export class ReplicationProgress {
     return Number(Atomics.load(this.#longs, ROUND_AT / 8));
   }
 
-  /** Starts the next round and returns its number. Main thread only. */
+  /** Starts the next round and returns its number. */
   beginRound(): number {
     return Number(Atomics.add(this.#longs, ROUND_AT / 8, 1n)) + 1;
   }

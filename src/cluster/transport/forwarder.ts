@@ -46,7 +46,7 @@ export interface ForwarderDeps extends Runtime {
   /** Whether a member runs a long call; see `membership/linkMonitor.ts`. */
   readonly isBusy?: (id: string) => boolean;
   /** Defaults to WebSocket links. */
-  readonly makeLink?: LinkFactory;
+  readonly makeLink?: LinkFactory | undefined;
 }
 
 export interface PendingRequest {
@@ -159,6 +159,11 @@ export class Forwarder {
   isResponsive(member: Member): boolean {
     const { link, state } = this.#peerFor(member);
     return !link.failed && state !== 'silent' && !this.#deps.isUnreachable?.(member.id);
+  }
+
+  /** Whether the link to a member is up. Opens the link if there is none. */
+  isConnected(member: Member): boolean {
+    return this.#peerFor(member).send !== undefined;
   }
 
   /** Whether a link has closed, and has not been tried again. Its member may well be serving. */

@@ -44,6 +44,10 @@ export class HoldQueue<T extends Held> {
     return this.#entries.findLast((entry) => entry.session === session && matches(entry));
   }
 
+  get entries(): readonly T[] {
+    return this.#entries;
+  }
+
   isOverLimit(session: Session): boolean {
     return session.heldBytes > this.#maxHeldBytes;
   }

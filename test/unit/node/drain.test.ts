@@ -104,11 +104,12 @@ test('a stopped thread no longer polls for replica acknowledgements', () => {
   Object.assign(client ?? {}, { principal: PEER });
   const untilMs = timers.monotonicMs() + 100;
   const generations = progress.peers.generations();
-  const view = { self: 'a', topology: undefined };
+  const view = { self: 'a', topology: undefined, masterState: { isSteppingDown: false } };
   const deps = { progress, view, feedIndexes: [0], heads: () => [1], clock: timers, timers };
   const stream = { hurry: () => 0, reaches: () => false, hasApplied: () => false, onApplied() {} };
+  const streams = { stream, durableStream: { requestCut() {}, onCommit() {} } };
   const acks = thread.pipeline.use(
-    (deliver) => new WriteAcks({ ...deps, stream, handOver() {}, maxHeldBytes: 1000, deliver }),
+    (deliver) => new WriteAcks({ ...deps, ...streams, handOver() {}, maxHeldBytes: 1000, deliver }),
   );
   const write = { id: 1, key: Buffer.from('k'), keyHash: 0, deadlineMs: untilMs };
   if (client) acks.expect(client, write, { owners: () => [['b']], level: 'one', generations });

@@ -3,7 +3,7 @@
  * ids: Redis commands that run directly in the core, and merges from a restore or a remote cluster.
  */
 
-import { coalesceBurst } from '../../../base/coalesce.js';
+import { coalesce } from '../../../base/coalesce.js';
 import { isInMask } from '../../../base/databases.js';
 import type { Pipeline } from '../../../pipeline/pipeline.js';
 import type { Session } from '../../../pipeline/sessions/session.js';
@@ -13,6 +13,7 @@ import { firstRequest } from '../../../protocol/requestReader.js';
 import { responseMessage } from '../../../protocol/response.js';
 import { STATUS } from '../../../protocol/status.js';
 import { OP_SET } from '../../../protocol/wire.js';
+import type { DelegatedStream } from '../../durable/delegatedStream.js';
 import type { NodeContext } from '../../replication/nodeContext.js';
 import { ProgressPoller } from '../../replication/progressPoller.js';
 import type { Forwarder } from '../../transport/forwarder.js';
@@ -24,6 +25,7 @@ import { routeDurable } from '../routing/durableRouting.js';
 export interface DurableAcksDeps
   extends Pick<NodeContext, 'clock' | 'timers' | 'view' | 'progress'> {
   readonly forwarder: Pick<Forwarder, 'request' | 'canReach'>;
+  readonly durableStream: Pick<DelegatedStream, 'requestCut' | 'onCommit'>;
   readonly pipeline: Pick<Pipeline, 'callLocalFrame' | 'respond'>;
 }
 
@@ -38,19 +40,16 @@ interface Waiter {
 export class DurableAcks implements Stage {
   readonly #deps: DurableAcksDeps;
   readonly #poller: ProgressPoller;
+  readonly #pollSoon: () => void;
   readonly #waiters: Waiter[] = [];
   /** The round in which the latest run of direct commands began. */
   #directRound = 0;
-  /** The writes of one burst share a cut. */
-  readonly #wakeSoon: () => void;
 
   constructor(deps: DurableAcksDeps) {
     this.#deps = deps;
     this.#poller = new ProgressPoller({ ...deps, poll: () => this.#release() });
-    this.#wakeSoon = coalesceBurst(deps, () => {
-      deps.progress.wakeups.wakeReplicator(true);
-      this.#poller.start();
-    });
+    this.#pollSoon = coalesce(deps.timers, () => this.#poller.start());
+    deps.durableStream.onCommit(() => this.#release());
   }
 
   get idle(): boolean {
@@ -108,7 +107,8 @@ export class DurableAcks implements Stage {
     const { progress, clock } = this.#deps;
     const deadlineMs = clock.monotonicMs() + DEFAULT_TIMEOUT_MS;
     this.#waiters.push({ firstRound, endRound: progress.round + 1, deadlineMs, done });
-    this.#wakeSoon();
+    this.#deps.durableStream.requestCut();
+    this.#pollSoon();
   }
 
   #release(): boolean {

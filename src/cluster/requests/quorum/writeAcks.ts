@@ -21,7 +21,6 @@
  * the copy of an oversized collection.
  */
 
-import { coalesceBurst } from '../../../base/coalesce.js';
 import { invariant } from '../../../base/invariant.js';
 import type { Session } from '../../../pipeline/sessions/session.js';
 import type { Deliver, Stage } from '../../../pipeline/stage.js';
@@ -33,6 +32,7 @@ import type { ConsistencyLevel } from '../../../protocol/consistencyLevel.js';
 import { FIRST_ERROR, STATUS } from '../../../protocol/status.js';
 import { ID_AT, RESPONSE_STATUS_AT, SIZE_AT } from '../../../protocol/wire.js';
 import type { ClusterView } from '../../../topology/view.js';
+import type { DelegatedStream } from '../../durable/delegatedStream.js';
 import { isLevelMet, type OwnerGroups } from '../../replication/consistencyLevel.js';
 import type { DirectStream } from '../../replication/directStream.js';
 import type { NodeContext } from '../../replication/nodeContext.js';
@@ -65,11 +65,14 @@ export interface DirectRetry {
 }
 
 export interface WriteAcksDeps extends Pick<NodeContext, 'clock' | 'timers' | 'progress'> {
-  readonly view: Pick<ClusterView, 'self' | 'topology'>;
+  readonly view: Pick<ClusterView, 'self' | 'topology'> & {
+    readonly masterState: Pick<ClusterView['masterState'], 'isSteppingDown'>;
+  };
   /** The indexes of this lane's feeds, and their current end positions. */
   readonly feedIndexes: readonly number[];
   readonly heads: () => readonly number[];
   readonly stream: Pick<DirectStream, 'hurry' | 'reaches' | 'hasApplied' | 'onApplied'>;
+  readonly durableStream: Pick<DelegatedStream, 'requestCut' | 'onCommit'>;
   /** See `Pipeline.handOver`. */
   readonly handOver: () => void;
   readonly maxHeldBytes: number;
@@ -79,7 +82,7 @@ export interface WriteAcksDeps extends Pick<NodeContext, 'clock' | 'timers' | 'p
 interface Expectation {
   write: PendingWrite;
   readonly condition: AckCondition;
-  /** Set when the write falls back to its direct retry. */
+  /** Set when the write falls back to its direct retry. It is `done` once it needs no stream. */
   retryState: 'begun' | 'done' | undefined;
   /** The writes of a CALL, which may be to other keys than that of its request. */
   changes: Uint8Array | undefined;
@@ -110,7 +113,6 @@ export class WriteAcks implements Stage {
   readonly #expected = new WeakMap<Session, Map<number, Expectation>>();
   readonly #poller: ProgressPoller;
   readonly #pacer: CopyPacer;
-  readonly #requestCut: () => void;
   #hasWokenReplicator = false;
 
   constructor(deps: WriteAcksDeps) {
@@ -122,8 +124,8 @@ export class WriteAcks implements Stage {
     };
     this.#poller = new ProgressPoller({ ...deps, poll });
     deps.stream.onApplied = () => this.#release();
+    deps.durableStream.onCommit(() => this.#release());
     this.#pacer = new CopyPacer(deps);
-    this.#requestCut = coalesceBurst(deps, () => deps.progress.wakeups.wakeReplicator(true));
   }
 
   get idle(): boolean {
@@ -213,7 +215,7 @@ export class WriteAcks implements Stage {
    * `endTurn`.
    */
   #requestAcks(writes: readonly Expectation[]): number {
-    const { stream, handOver, view, progress } = this.#deps;
+    const { stream, durableStream, handOver, view, progress } = this.#deps;
     const isStreamed = (id: string): boolean => id === view.self || stream.reaches(id);
     let previous: Expectation | undefined;
     let endTurn: number | undefined;
@@ -221,7 +223,7 @@ export class WriteAcks implements Stage {
       if (previous !== undefined && hasSameCondition(write, previous)) continue;
       previous = write;
       const { firstRound, owners, level } = write.condition;
-      if (firstRound !== undefined) this.#requestCut();
+      if (firstRound !== undefined) durableStream.requestCut();
       else {
         endTurn ??= stream.hurry(handOver);
         if (this.#hasWokenReplicator || isLevelMet(owners(), level, isStreamed)) continue;
@@ -242,6 +244,7 @@ export class WriteAcks implements Stage {
 
   #release(): void {
     if (this.idle) return;
+    if (this.#deps.view.masterState.isSteppingDown) this.#keepVerdicts();
     const nowMs = this.#deps.clock.monotonicMs();
     this.#held.release((entry) => {
       const [first] = entry.writes;
@@ -256,6 +259,17 @@ export class WriteAcks implements Stage {
         ? entry.responses
         : withStatus(entry.responses, unmet, STATUS.OUTCOME_UNKNOWN);
     });
+  }
+
+  /**
+   * The demotion that follows will void this node's streams. A write that its owners have by then
+   * must still succeed, even if its response waits behind another of its session.
+   */
+  #keepVerdicts(): void {
+    for (const entry of this.#held.entries)
+      for (const write of entry.writes)
+        if (write.retryState === undefined && this.#verdictOf(write, entry) === 'met')
+          write.retryState = 'done';
   }
 
   /** Durable writes have no direct retry, so there is no point in waiting for the deadline. */

@@ -1,4 +1,5 @@
 import { expect, test, vi } from 'vitest';
+import { ignore } from '../../../../src/base/ignore.js';
 import { seededRandom } from '../../../../src/base/random.js';
 import type { DurableContext } from '../../../../src/cluster/durable/context.js';
 import { Master } from '../../../../src/cluster/durable/master.js';
@@ -13,7 +14,7 @@ test('a repeated promise causes no review of the partitions', () => {
   });
   const context = { random: seededRandom(1), view: { self: 'a' } } as DurableContext;
   const onChange = vi.fn();
-  const master = new Master(context, onChange);
+  const master = new Master(context, { onChange, onAck: ignore, mayDefer: () => true });
   const promise = (): boolean => master.promise(({ target }) => target);
   for (const [partition, set] of replicaSetsOf(topology, 1)) master.sets.set(partition, set);
   expect(promise()).toBe(false);

@@ -37,7 +37,8 @@ function open() {
   const timers = new ManualTimers();
   const progress = ReplicationProgress.create(1);
   const [b, c] = [progress.peers.allocateRow('b') ?? -1, progress.peers.allocateRow('c') ?? -1];
-  const view = { self: 'a', topology: topologyOf('a', 'b', 'c') };
+  const masterState = { isSteppingDown: false };
+  const view = { self: 'a', topology: topologyOf('a', 'b', 'c'), masterState };
   const session = new RecordingSession(CLIENT);
   session.execution.slot = 0;
   const acks = new WriteAcks({
@@ -46,6 +47,7 @@ function open() {
     feedIndexes: [0],
     heads: () => [100],
     stream: { hurry: () => 0, reaches: () => false, hasApplied: () => false, onApplied() {} },
+    durableStream: { requestCut() {}, onCommit() {} },
     handOver() {},
     clock: timers,
     timers,
@@ -83,6 +85,22 @@ test('a write is acknowledged when a majority of each group has it', () => {
   progress.peers.advance(c, 0, 100);
   timers.advance(100);
   expect(received()).toEqual([STATUS.OK]);
+});
+
+test('a demotion does not void the acknowledgements of a write that waits behind another', () => {
+  const { progress, timers, view, session, acks, write, received, b } = open();
+  const durable = { owners: () => [], level: 'quorum', generations: new Map() } as const;
+  const deadlineMs = timers.monotonicMs() + DEADLINE_MS;
+  acks.expect(session, pendingWrite(6, deadlineMs), { ...durable, firstRound: 0 });
+  acks.response(session, responsesTo({ op: OP.SET, key: 'd', value: 'v', id: 6 }), 0);
+  write([['a', 'b']]);
+  view.masterState.isSteppingDown = true;
+  progress.peers.advance(b, 0, 100);
+  timers.advance(20);
+  progress.peers.markDropped(b);
+  progress.durable.raiseCommittedRound(1);
+  timers.advance(20);
+  expect(received()).toEqual([STATUS.OK, STATUS.OK]);
 });
 
 test.each([[['x', 'y']], [[]]])(

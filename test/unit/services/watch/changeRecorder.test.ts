@@ -122,7 +122,7 @@ test('completes the first ticket only when every lane has left its batch', async
 test('shares the tail with replication, and neither misses a record', async () => {
   const { rig, store, timers, recorder, start, changes } = setUp();
   const feed = rig.arena.openFeed(0, 'peers');
-  feed.beforeRelease = () => recorder.record(0);
+  feed.beforeRelease = () => void recorder.record(0);
   await start();
   rig.set('first', '');
   store.publish(true, 'peers');
