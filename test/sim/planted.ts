@@ -557,12 +557,12 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
   },
   'rejected-write-applied': {
     scenario: 'replication',
-    file: 'src/cluster/requests/dispatcher.js',
-    find: 'if (!isRead && !this.#conditions.isWritable(owners, level))',
+    file: 'src/cluster/requests/levels.js',
+    find: 'if (!isRead && !this.conditions.isWritable(owners, level))',
     replace:
-      'if (!isRead && !this.#conditions.isWritable(owners, level))' +
+      'if (!isRead && !this.conditions.isWritable(owners, level))' +
       'this.#deps.submit(request.session, request.bytes);' +
-      'if (!isRead && !this.#conditions.isWritable(owners, level))',
+      'if (!isRead && !this.conditions.isWritable(owners, level))',
     description: 'a write is reported as rejected but still applied',
   },
   'future-write-accepted': {
@@ -668,7 +668,7 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
   'relayed-without-locks': {
     scenario: 'relay',
     file: 'src/cluster/requests/forwarding/relay.js',
-    find: 'return dispatcher.mustWait(session, keyHash, isRead(opcode));',
+    find: 'return waiting.mustWait(session, keyHash, isRead(opcode));',
     replace: 'return false;',
     description: 'a request is relayed ahead of an earlier one that waits in the dispatcher',
   },

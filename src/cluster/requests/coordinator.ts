@@ -74,6 +74,7 @@ import { hasEvictedRead, isEvictedRead } from './routing/evictedRead.js';
 import { FailoverRouting } from './routing/failoverRouting.js';
 import { detectTimeJumps, hasSteadyRoles, isLocalFrame } from './routing/fastPath.js';
 import { LocalReads } from './routing/localReads.js';
+import type { WaitingRequests } from './waitingRequests.js';
 
 export interface CoordinatorDeps
   extends Omit<DispatcherDeps, 'readYourWrites' | 'health' | 'failover' | 'onSessionIdle'> {
@@ -116,6 +117,7 @@ export class Coordinator implements Stage, Router {
   readonly #deps: CoordinatorDeps;
   readonly readYourWrites: ReadYourWrites;
   readonly #dispatcher: Dispatcher;
+  readonly #waiting: WaitingRequests;
   readonly #relay: Relay;
   readonly #localReads: LocalReads;
   readonly #health: PeerHealth;
@@ -154,10 +156,11 @@ export class Coordinator implements Stage, Router {
     this.#recentWrites = recentWrites;
     this.#health = health;
     this.#dispatcher = new Dispatcher({ ...parts, failover, onSessionIdle });
-    this.#relay = new Relay({ ...parts, failover, dispatcher: this.#dispatcher });
+    this.#waiting = this.#dispatcher.waiting;
+    this.#relay = new Relay({ ...parts, failover, waiting: this.#waiting });
     this.#clears = new CoordinatedClear({
       ...deps,
-      holdsKeys: (session) => this.#dispatcher.holdsKeys(session),
+      holdsKeys: (session) => this.#waiting.holdsKeys(session),
       onFinished: (session) => this.#unblock(session),
     });
     this.#unsubscribes = [
@@ -168,7 +171,7 @@ export class Coordinator implements Stage, Router {
   }
 
   #applyTopology(): void {
-    this.#dispatcher.onTopology();
+    this.#dispatcher.levels.onTopology();
     const { view, sampler } = this.#deps;
     this.#sampler = view.topology?.partitioner === 'range' ? sampler : undefined;
     this.#hasTopology = view.placement !== undefined;
@@ -215,8 +218,7 @@ export class Coordinator implements Stage, Router {
    */
   #leaveChoiceToClient(session: Session, frame: Uint8Array): void {
     if (!session.watchesTopology && frame[REQUEST_OPCODE_AT] !== OP_WATCH_TOPOLOGY) return;
-    if (session.forwardedBytes + session.heldBytes > 0 || this.#dispatcher.holdsKeys(session))
-      return;
+    if (session.forwardedBytes + session.heldBytes > 0 || this.#waiting.holdsKeys(session)) return;
     session.routesToMaster = false;
     session.choosesOwners = true;
   }
@@ -237,7 +239,7 @@ export class Coordinator implements Stage, Router {
     if (session.forwardedBytes > 0) this.#relay.beginFrame(session);
     else this.#relay.routes.refresh();
     if (session.mayReadLocally) this.#localReads.refresh(this.routeGeneration, clock.monotonicMs());
-    if (!this.#dispatcher.holdsKeys(session)) return DIRECT.all;
+    if (!this.#waiting.holdsKeys(session)) return DIRECT.all;
     session.shouldDrain = view.isSettled;
     return DIRECT.none;
   }
@@ -329,12 +331,12 @@ export class Coordinator implements Stage, Router {
     const { routes } = this.#relay;
     detectTimeJumps(this.#deps);
     routes.refresh();
-    if (!this.#dispatcher.holdsKeys(session) && routes.areLocalCalls(session, frame)) return frame;
+    if (!this.#waiting.holdsKeys(session) && routes.areLocalCalls(session, frame)) return frame;
     return this.#routeEach(session, frame, 'forMaster');
   }
 
   #routeFrame(session: Session, frame: Uint8Array, kind: FrameKind = 'plain') {
-    const holdsKeys = this.#dispatcher.holdsKeys(session);
+    const holdsKeys = this.#waiting.holdsKeys(session);
     const isBlocked = this.#clears.isRunning(session) || (holdsKeys && this.#blocked.has(session));
     if (isBlocked && kind !== 'earlier') return this.#block(session, frame);
     // A key may have become local while a relayed request for it is still in flight.
@@ -365,7 +367,7 @@ export class Coordinator implements Stage, Router {
       const { opcode, at, end } = reader;
       const isOrdered = kind !== 'earlier' && mustFollow(session, reader);
       if (isOrdered) relay.lockKeys();
-      if (isOrdered && this.#dispatcher.holdsKeys(session)) {
+      if (isOrdered && this.#waiting.holdsKeys(session)) {
         this.#block(session, frame.subarray(at));
         break;
       }
@@ -508,7 +510,7 @@ export class Coordinator implements Stage, Router {
   }
 
   #hasNoWaitingRequests(): boolean {
-    return this.#dispatcher.idle && this.#clears.idle && this.#relay.unfinished === 0;
+    return this.#waiting.idle && this.#clears.idle && this.#relay.unfinished === 0;
   }
 
   stop(): void {

@@ -11,7 +11,7 @@
  *                │ no
  *                ▼
  *             check, and wait briefly ── reached ──▶ route as usual
- *                      └─ not reached: reads also go to the issuing nodes (`dispatcher.ts`),
+ *                      └─ not reached: reads also go to the issuing nodes (`levels.ts`),
  *                         and writes wait until this node's clock has passed the watermarks
  *
  * An issuer that is unreachable may still have the writes, even if gossip has declared it dead. A

@@ -37,7 +37,6 @@ import type { Member } from '../../../topology/topology.js';
 import type { PendingRequest } from '../../transport/forwarder.js';
 import type { RequestBatch } from '../../transport/pendingBatch.js';
 import type { RecentWrites } from '../delivery/recentWrites.js';
-import type { Dispatcher } from '../dispatcher.js';
 import { DEFAULT_TIMEOUT_MS, FrameCopier, KeyRequest, orderHashOf } from '../keyRequest.js';
 import type { PeerHealth } from '../peerHealth.js';
 import type { WriteAcks } from '../quorum/writeAcks.js';
@@ -45,6 +44,7 @@ import type { RequestContext } from '../requestContext.js';
 import type { FailoverRouting } from '../routing/failoverRouting.js';
 import type { LocalReads } from '../routing/localReads.js';
 import { RouteTable } from '../routing/routeTable.js';
+import type { WaitingRequests } from '../waitingRequests.js';
 import { HEDGE_MS } from './forwarding.js';
 import { hasUnknownOutcome, isRefusal } from './lostResponse.js';
 import { FOR_MASTER, prefixFor } from './peerRequests.js';
@@ -55,7 +55,7 @@ export interface RelayDeps extends RequestContext {
   readonly health: Pick<PeerHealth, 'isUp'>;
   readonly failover: Pick<FailoverRouting, 'copyFor'>;
   readonly recentWrites: Pick<RecentWrites, 'record'>;
-  readonly dispatcher: Pick<Dispatcher, 'holdsKeys' | 'mustWait' | 'lock' | 'unlock'>;
+  readonly waiting: Pick<WaitingRequests, 'holdsKeys' | 'mustWait' | 'lock' | 'unlock'>;
   readonly localReads: Pick<LocalReads, 'holderFor'>;
 }
 
@@ -362,10 +362,10 @@ export class SessionRelay {
   /** See `Pipeline.submitForPeer`. Returns false unless `route` would relay each to its master. */
   sendBatch(target: Member, frame: Uint8Array): boolean {
     const session = this.#session;
-    const { dispatcher, forwarder, health, clock, maxWaitingBytes } = this.#deps;
+    const { waiting, forwarder, health, clock, maxWaitingBytes } = this.#deps;
     const orderGroup = this.#relay.routes.orderGroupOf(OP_CALL);
     if (this.#lastUnlocked !== undefined && orderGroup !== this.#orderGroup) return false;
-    if (!this.#isCurrent || dispatcher.holdsKeys(session) || session.heldBytes > 0) return false;
+    if (!this.#isCurrent || waiting.holdsKeys(session) || session.heldBytes > 0) return false;
     if (session.tokenState !== undefined || this.#readsOfCopies.size > 0) return false;
     if (session.memory?.shouldDelay(session.forwardedBytes, frame.length)) return false;
     if (!health.isUp(target)) return false;
@@ -453,11 +453,11 @@ export class SessionRelay {
   }
 
   #isLocked(frame: Uint8Array, { opcode, keyAt, valueAt }: RequestReader): boolean {
-    const { dispatcher } = this.#deps;
+    const { waiting } = this.#deps;
     const session = this.#session;
-    if (!dispatcher.holdsKeys(session)) return false;
+    if (!waiting.holdsKeys(session)) return false;
     const keyHash = orderHashOf(session, this.#deps.view.unsharded, frame, keyAt, valueAt);
-    return dispatcher.mustWait(session, keyHash, isRead(opcode));
+    return waiting.mustWait(session, keyHash, isRead(opcode));
   }
 
   /** Whether the session's write of the key, run here above level `one`, is unacknowledged. */
@@ -543,7 +543,7 @@ export class SessionRelay {
       request.lock = lock;
       request.isOvertaken = this.#isOvertaken(request);
     }
-    this.#deps.dispatcher.lock(this.#session, lock);
+    this.#deps.waiting.lock(this.#session, lock);
   }
 
   /** Whether a later write got its response first, as happens while the peer reads from disk. */
@@ -621,6 +621,6 @@ export class SessionRelay {
     const retries = retried.map((it) => it.request.toRetry(this.#deps, this.#session, it.isPassed));
     for (const finished of lock.requests) this.#release(finished);
     for (const failed of rejected) this.#deliverStatus(failed, this.#failureOf(failed));
-    this.#deps.dispatcher.unlock(this.#session, lock, retries);
+    this.#deps.waiting.unlock(this.#session, lock, retries);
   }
 }
