@@ -4,7 +4,8 @@
  * first write whatever could refuse a later one. Each write raises its event (`events.ts`).
  *
  * A lone command on one key works on the store itself. Any other works in the staging area
- * (`transaction.ts`). For a key of another arena, each call is passed on to that arena's instance.
+ * (`transaction.ts`). For a key of another arena, each call is passed on to that arena's instance
+ * (`foreignRequest.ts`).
  */
 import { copyVectors } from "../base/bytes";
 import { COUNTER_GET_MISS, COUNTER_GET_OK, count } from "../base/counters";
@@ -49,16 +50,19 @@ import { mayHideValue } from "../commands/missedWrite";
 import { TTL_MS_MAX } from "../commands/request";
 import { scratchAt } from "../commands/response";
 import { CONFLICT, beginWrite, current, grantSlack, lookUp, present } from "../commands/write";
-import { SERVE_FOREIGN_KEY, arenaOfName, linked, send, takeFrom } from "./arenas";
+import { arenaOfName, takeFrom } from "./arenas";
 import { isWorthEditing, storeEdit, storeExpiry, storeRemoval, storeValue } from "./commit";
 import {
-  charge, chargeBytes, database, hasMode, hasStaged, interrupt, liftBudget, noteCommandEnd,
-  noteWrite, refuseWithStatus, requireBudget, requireTurn, setWord, startBudget, temporary, word,
-  workspace,
+  charge, chargeBytes, database, hasMode, interrupt, liftBudget, noteCommandEnd, noteWrite,
+  refuseWithStatus, requireBudget, requireTurn, setWord, temporary, word, workspace,
 } from "./context";
 import { addPart, buildPart, openDraft } from "./drafts";
 import { waitIfLocked } from "./editLocks";
 import { notify, notifyChange, raisesEvents, resetEventName } from "./events";
+import {
+  ADD_FIRST_PART, ADD_PART, CHECK_ABSENCE, EDIT, EXPIRE, GET_VALUE, OPEN, OPEN_DRAFT, OPEN_TREE,
+  PUT, REMOVE, sendRequest,
+} from "./foreignRequest";
 import {
   collectionBytesLimit, editBytesLimit, isInScope, storedBytesLimit, valueBytesLimit,
 } from "./limits";
@@ -77,13 +81,13 @@ import {
   CORRUPT, Entry, IS_REVEALED, IS_TOUCH, IS_WHOLE, IS_WRITTEN, PACKED_OPERATIONS_MAX, PASSES_MAX,
   USES_SLACK, adoptCurrent, checkDraftUnused, checkResult, countPasses, currentWitness, editEntry,
   entryOf, failTooLarge, hasEntry, isCurrent, lookUpKey, markChanged, newStagedItem, openStored,
-  readEntry, resume, setItem, stageOversized, stageValue,
+  readEntry, setItem, stageOversized, stageValue,
 } from "./transaction";
 import {
   FOREIGN_ADDED, FOREIGN_COUNT, FOREIGN_DATA_AT, FOREIGN_DATA_LENGTH, FOREIGN_EXPIRY, FOREIGN_KEY,
-  FOREIGN_KIND, FOREIGN_LENGTH, FOREIGN_REMOVED, FOREIGN_STATE, FOREIGN_WAITERS, FOREIGN_WORK,
-  KEY_ABSENT, KEY_IN_MEMORY, KEY_ON_DISK, KEY_TREE_OPEN, MODE_EXCLUSIVE, MODE_LIMITS, WORK_SLICE,
-  W_ARENA, W_ARENAS, W_FOREIGN, W_REFUSAL,
+  FOREIGN_KIND, FOREIGN_LENGTH, FOREIGN_REMOVED, FOREIGN_STATE, FOREIGN_WAITERS, KEY_ABSENT,
+  KEY_ON_DISK, KEY_TREE_OPEN, MODE_EXCLUSIVE, MODE_LIMITS, WORK_SLICE, W_ARENA, W_ARENAS, W_FOREIGN,
+  W_REFUSAL,
 } from "./workspace";
 
 /** Copies the value of this version to `to`, if the host has read it from the disk tier. */
@@ -112,19 +116,6 @@ export const AS_STORED: u32 = 32;
 /** See `isTarget`. */
 const IS_TARGET: u32 = 64;
 
-/** The operations of `serveForeignKey`. */
-const OPEN: u32 = 0;
-const GET_VALUE: u32 = 1;
-const OPEN_TREE: u32 = 2;
-const PUT: u32 = 3;
-const EDIT: u32 = 4;
-const EXPIRE: u32 = 5;
-const REMOVE: u32 = 6;
-const OPEN_DRAFT: u32 = 7;
-const ADD_FIRST_PART: u32 = 8;
-const ADD_PART: u32 = 9;
-const CHECK_ABSENCE: u32 = 10;
-
 /** The state of the open key. The expiry is in Unix ms; it is 0 if there is none. */
 export let exists: bool = false;
 export let kind: u32 = 0;
@@ -146,12 +137,12 @@ let keyLength: u32 = 0;
 let hash: u64 = 0;
 /** The selected key's arena, or -1 if it is this one. */
 export let foreignArena: i32 = -1;
-let item: u32 = 0;
+export let item: u32 = 0;
 let entry: Entry = changetype<Entry>(0);
 /** Without the staging area, a command looks its key up once, and its write depends on that. */
 let isLookedUp: bool = false;
 let isCollectionOpen: bool = false;
-/** Whether such a command has found its key absent, and an evicted value may be the reason. */
+/** Whether a command without the staging area has missed its key, perhaps after an eviction. */
 let hasMissed: bool = false;
 /** A command may read an argument twice in a row, which is one lookup. */
 let lastLookup: u32 = 0;
@@ -338,7 +329,7 @@ export function hasValueOnDisk(): bool {
   return isStub(item);
 }
 
-/** The version of such a key, as the transaction first found it. */
+/** The version of an open key whose value is on disk, as the transaction first found it. */
 export function version(): u64 {
   return isStaging ? entry.version : itemVersion(item);
 }
@@ -470,7 +461,7 @@ export function put(valueKind: u32, at: u32, bytes: u32, expiry: u64, isCopy: bo
   beginWriting();
   const limit = isCopy ? storedBytesLimit() : valueBytesLimit();
   if (bytes > limit && !mayBeOversized(valueKind, bytes)) failTooLarge();
-  // Their contexts are valid for one key only.
+  // Siblings cannot be copied, because their causal contexts are valid for one key only.
   if (valueKind == TYPE_SIBLINGS) fail(WRONG_TYPE);
   if (expiry - 1 < nowMs) {
     remove();
@@ -647,7 +638,10 @@ function isTarget(n: u32, access: u32): bool {
   return (access & READ) != 0 && !isSource && (!hasMode(MODE_LIMITS) || isInScope(n, true));
 }
 
-/** A staged removal gives way to a later write of the key. Any other has to wait for the end. */
+/**
+ * Removes an absent key that may hide an evicted value. In the staging area that happens now,
+ * because a later write of the key replaces the removal. Otherwise `removeIfMissed` does it.
+ */
 function noteMiss(): void {
   if (!isIncomplete(database())) return;
   if (!isStaging) hasMissed = mayHideValue();
@@ -731,43 +725,25 @@ function editValue(type: u32, at: u32, bytes: u32, sentBytes: u64): void {
 /** Sends a request for the selected key to its arena, and opens the key as the response has it. */
 function ask(operation: u32, option: u32, at: u32, bytes: u32, expiry: u64): void {
   const response = workspace + W_FOREIGN;
-  const arena = u32(foreignArena);
-  chargeBytes(bytes);
-  if (bytes > scratchEnd() - scratchAt()) unreachable();
-  send(arena, response + FOREIGN_KEY, keyAt, keyLength);
-  send(arena, scratchAt(), at, bytes);
-  // If the other arena interrupts the command, this instance does not learn of its end.
-  const hadStaged = !ASC_NO_ASSERT && hasStaged;
-  noteCommandEnd();
-  call_indirect<void>(
-    linked(arena, SERVE_FOREIGN_KEY), operation, option, keyLength, hash, bytes, expiry,
-  );
-  if (hadStaged) noteWrite(true);
-  takeFrom(arena, response, response, FOREIGN_KEY);
-  charge(load<u32>(response, FOREIGN_WORK));
+  sendRequest(u32(foreignArena), keyAt, keyLength, hash, operation, option, at, bytes, expiry);
   if (operation > OPEN_TREE) return;
   const dataBytes = load<u32>(response, FOREIGN_DATA_LENGTH);
   chargeBytes(dataBytes);
-  takeFrom(arena, scratchAt(), load<u32>(response, FOREIGN_DATA_AT), dataBytes);
+  takeFrom(u32(foreignArena), scratchAt(), load<u32>(response, FOREIGN_DATA_AT), dataBytes);
   exists = load<u32>(response, FOREIGN_STATE) != KEY_ABSENT;
   kind = load<u32>(response, FOREIGN_KIND);
   expiryMs = load<u64>(response, FOREIGN_EXPIRY);
 }
 
 /**
- * Serves a request for the key in W_FOREIGN within the running transaction. `option` is the access
- * of an OPEN, or the kind of the `bytes` in scratch space. For an EDIT, `expiry` is the `sentBytes`
- * of `editValue`. The work is bounded by the size of one value, and is charged where the command
- * runs.
+ * Runs an operation on the key in W_FOREIGN, for `foreignKeyServer.ts` only. It checks no
+ * permission, because the command's own arena has done that.
  */
-export function serveForeignKey(
+@inline
+export function runForeignOperation(
   operation: u32, option: u32, keyBytes: u32, keyHash: u64, bytes: u32, expiry: u64,
 ): void {
-  const response = workspace + W_FOREIGN;
-  startBudget(i32.MAX_VALUE);
-  resume();
-  beginCommand(true);
-  keyAt = response + FOREIGN_KEY;
+  keyAt = workspace + W_FOREIGN + FOREIGN_KEY;
   keyLength = keyBytes;
   hash = keyHash;
   foreignArena = -1;
@@ -783,26 +759,4 @@ export function serveForeignKey(
   else if (operation == REMOVE) removeValue();
   else if (operation == CHECK_ABSENCE) editedCount = u32(isAbsentHere());
   else if (operation >= OPEN_DRAFT) editedCount = changeDraft(operation, option, bytes, expiry);
-  store<u32>(response, 0, FOREIGN_DATA_LENGTH);
-  store<u32>(response, addedCount, FOREIGN_ADDED);
-  store<u32>(response, removedCount, FOREIGN_REMOVED);
-  store<u32>(response, editedCount, FOREIGN_COUNT);
-  if (operation <= OPEN_TREE) describe(response, operation == GET_VALUE);
-  if (operation == OPEN_TREE && isTreeOpen) store<u32>(response, KEY_TREE_OPEN, FOREIGN_STATE);
-  store<u32>(response, spent, FOREIGN_WORK);
-}
-
-/** A small value comes along, which costs less than another request. */
-function describe(response: u32, needsValue: bool): void {
-  if (needsValue || (exists && !isStub(item) && length() <= packedBytesMax)) {
-    store<u32>(response, value(), FOREIGN_DATA_AT);
-    store<u32>(response, length(), FOREIGN_DATA_LENGTH);
-  }
-  const state = !exists ? KEY_ABSENT : isStub(item) ? KEY_ON_DISK : KEY_IN_MEMORY;
-  store<u32>(response, state, FOREIGN_STATE);
-  store<u32>(response, kind, FOREIGN_KIND);
-  store<u32>(response, waiterCount(), FOREIGN_WAITERS);
-  store<u64>(response, expiryMs, FOREIGN_EXPIRY);
-  store<u32>(response, length(), FOREIGN_LENGTH);
-  store<u32>(response, state == KEY_IN_MEMORY ? statedCount(item) : 0, FOREIGN_COUNT);
 }
