@@ -7,11 +7,7 @@ import { InputError, messageOf } from '../base/errors.js';
 import { FormatError } from '../base/fields.js';
 import { UnsupportedFormatError } from '../base/unsupportedFormat.js';
 import { decodeHardState } from '../cluster/metadata/hardState.js';
-import {
-  readStateFile,
-  STATE_FILE_NAME,
-  StateFileCorruptError,
-} from '../cluster/metadata/stateFile.js';
+import { readStateFile, STATE_FILE_NAME } from '../cluster/metadata/stateFile.js';
 import { HINT_FILE } from '../cluster/replication/hints/hintFile.js';
 import { closing, type Device, readFully, readWholeFile } from '../persistence/disk/device.js';
 import { NO_KEYS } from '../persistence/disk/encryption.js';
@@ -97,8 +93,7 @@ export function inspectStateFiles(device: Device, folder: string): StateFileRepo
       read(device, folder);
       return { name, problem: undefined };
     } catch (error) {
-      const kinds = [InputError, FormatError, StateFileCorruptError];
-      if (!kinds.some((kind) => error instanceof kind)) throw error;
+      if (!(error instanceof InputError || error instanceof FormatError)) throw error;
       return { name, problem: messageOf(error) };
     }
   });

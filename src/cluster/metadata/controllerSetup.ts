@@ -27,7 +27,7 @@ import { decodeHardState, type HardState } from './hardState.js';
 import type { HardStateStore } from './metadataService.js';
 import type { ReconcilePolicy } from './reconcile.js';
 import { startingVersion } from './startingVersion.js';
-import { readStateFile, StateFileCorruptError, stateFile, volatileStore } from './stateFile.js';
+import { readStateFile, stateFile, volatileStore } from './stateFile.js';
 
 export interface ControllerSetupDeps
   extends Pick<
@@ -135,7 +135,7 @@ export function withStateErrors<T>(read: () => T): T {
   try {
     return read();
   } catch (error) {
-    if (!(error instanceof StateFileCorruptError || error instanceof FormatError)) throw error;
+    if (!(error instanceof FormatError)) throw error;
     throw new InputError(`cannot load the cluster state: ${error.message}`);
   }
 }

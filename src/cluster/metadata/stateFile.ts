@@ -10,6 +10,7 @@
 
 import { join } from 'node:path';
 import { messageOf } from '../../base/errors.js';
+import { FormatError } from '../../base/fields.js';
 import { ignore } from '../../base/ignore.js';
 import type { Random } from '../../base/random.js';
 import { replaceFile, reserveReplacement } from '../../persistence/disk/atomicFile.js';
@@ -29,20 +30,16 @@ const MAGIC = 0x4d4c524f;
 /** Room for the state to grow, beyond twice its size: a vote adds a second topology. */
 const SPARE_BYTES = 64 * 1024;
 
-/** The state file is corrupt. The message tells the operator how to recover. */
-export class StateFileCorruptError extends Error {
-  override readonly name = 'StateFileCorruptError';
-}
-
 function encodeFile(hardState: Uint8Array, keys: DataKeys, random: Random): Uint8Array {
   const blocks = new BlockWriter(MAGIC, keys, random);
   return Buffer.concat([blocks.header, blocks.next([hardState])]);
 }
 
+/** Throws `FormatError` if the file is corrupt. Its message tells the operator how to recover. */
 function decodeFile(file: Uint8Array, keys: DataKeys, path: string): Uint8Array {
   const [[hardState, end] = []] = readBlocks(MAGIC, file, keys, path);
   if (hardState !== undefined && end === file.length) return copyBytes(hardState);
-  throw new StateFileCorruptError(
+  throw new FormatError(
     `${path} is corrupt; delete it to rejoin the cluster (the node cannot vote until readmitted)`,
   );
 }

@@ -4,11 +4,7 @@ import { beforeEach, describe, expect, test } from 'vitest';
 import { InputError } from '../../../../src/base/errors.js';
 import { seededRandom } from '../../../../src/base/random.js';
 import { StateStoreFullError } from '../../../../src/cluster/metadata/metadataService.js';
-import {
-  StateFileCorruptError,
-  stateFile,
-  volatileStore,
-} from '../../../../src/cluster/metadata/stateFile.js';
+import { stateFile, volatileStore } from '../../../../src/cluster/metadata/stateFile.js';
 import {
   type Device,
   encryptedDevice,
@@ -16,6 +12,11 @@ import {
 } from '../../../../src/persistence/disk/device.js';
 import { DataKeys, KEY_BYTES } from '../../../../src/persistence/disk/encryption.js';
 import { tempDir } from '../../../support/tempDir.js';
+
+const CORRUPT = expect.objectContaining({
+  name: 'FormatError',
+  message: expect.stringContaining('is corrupt'),
+});
 
 let folder = '';
 beforeEach(() => {
@@ -59,11 +60,11 @@ describe.each([
       const changed = Buffer.from(original);
       changed[bit >> 3] = (changed[bit >> 3] as number) ^ (1 << (bit & 7));
       writeFileSync(path(), changed);
-      expect(() => stateFile(device, folder, random).load()).toThrow(StateFileCorruptError);
+      expect(() => stateFile(device, folder, random).load()).toThrow(CORRUPT);
     }
     for (let end = 0; end < original.length; end++) {
       writeFileSync(path(), original.subarray(0, end));
-      expect(() => stateFile(device, folder, random).load()).toThrow(StateFileCorruptError);
+      expect(() => stateFile(device, folder, random).load()).toThrow(CORRUPT);
     }
   });
 
