@@ -33,6 +33,14 @@ export function block(maxBytes: number): Codec<Uint8Array> {
   return { write: (to, bytes) => to.block(bytes), read: (from) => from.block(maxBytes) };
 }
 
+/** Any text as a block of UTF-8, whereas `text` takes only short ASCII. */
+export function utf8(maxBytes: number): Codec<string> {
+  return {
+    write: (to, value) => to.block(new TextEncoder().encode(value)),
+    read: (from) => new TextDecoder().decode(from.block(maxBytes)),
+  };
+}
+
 /** Encodes a value as its u8 index in `values`. */
 export function oneOf<T>(values: readonly T[]): Codec<T> {
   const index = checked(u8, (at) => at < values.length);

@@ -9,6 +9,7 @@
  */
 
 import { databasesIn } from '../../base/databases.js';
+import * as field from '../../base/fieldCodec.js';
 import { FieldReader, FieldWriter, tryDecode } from '../../base/fields.js';
 import { type Bootstrap, isListedSeed } from '../../topology/bootstrap.js';
 import { NO_DIGEST } from '../../topology/topology.js';
@@ -86,17 +87,23 @@ export function describeSettings(bootstrap: Bootstrap): string {
   return `--bootstrap-expect ${expect} --replicas ${replicas} ${shared} ${shardCount}`;
 }
 
+/** The fields that every status has. */
+const requiredCodec = field.struct({
+  id: field.text(),
+  bootId: field.hex64,
+  cluster: field.hex64,
+  rank: field.u16,
+  flags: field.u8,
+  view: field.hex64,
+  settings: field.utf8(SETTINGS_BYTES_MAX),
+});
+
 export function encodeStatus(status: BootstrapStatus): Uint8Array {
-  const writer = new FieldWriter();
-  writer.text(status.id);
-  writer.hex64(status.bootId);
-  writer.hex64(status.cluster ?? NO_DIGEST);
-  writer.u16(status.rank);
-  const { hasSeeds, listsAllMembers, secondsSincePeers } = status;
+  const { cluster = NO_DIGEST, hasSeeds, listsAllMembers, secondsSincePeers } = status;
   const optional = secondsSincePeers === undefined ? 0 : 4;
-  writer.u8(Number(hasSeeds) | (Number(listsAllMembers) << 1) | optional);
-  writer.hex64(status.view);
-  writer.block(new TextEncoder().encode(status.settings));
+  const flags = Number(hasSeeds) | (Number(listsAllMembers) << 1) | optional;
+  const writer = new FieldWriter();
+  requiredCodec.write(writer, { ...status, cluster, flags });
   if (secondsSincePeers !== undefined) writer.u32(secondsSincePeers);
   return writer.toBytes();
 }
@@ -105,20 +112,12 @@ export function encodeStatus(status: BootstrapStatus): Uint8Array {
 export function decodeStatus(bytes: Uint8Array): BootstrapStatus | undefined {
   return tryDecode(() => {
     const reader = new FieldReader(bytes);
-    const id = reader.text();
-    const bootId = reader.hex64();
-    const cluster = reader.hex64();
-    const rank = reader.u16();
-    const flags = reader.u8();
+    const { cluster, flags, ...fields } = requiredCodec.read(reader);
     return {
-      id,
-      bootId,
+      ...fields,
       cluster: cluster === NO_DIGEST ? undefined : cluster,
-      rank,
       hasSeeds: (flags & 1) !== 0,
       listsAllMembers: (flags & 2) !== 0,
-      view: reader.hex64(),
-      settings: new TextDecoder().decode(reader.block(SETTINGS_BYTES_MAX)),
       ...((flags & 4) !== 0 && { secondsSincePeers: reader.u32() }),
     };
   });

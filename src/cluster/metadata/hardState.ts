@@ -70,6 +70,10 @@ const ACCEPTED = 1 << 2;
 const ALL_FLAGS = DISSOLVED | PROMISED | ACCEPTED;
 export const MAX_JOIN_TARGETS = 16;
 const MAX_TARGET_BYTES = 1024;
+const joinTargetsCodec = field.list(
+  field.checked(field.u8, (count) => count > 0 && count <= MAX_JOIN_TARGETS),
+  field.utf8(MAX_TARGET_BYTES),
+);
 
 /** The state of a node that has never taken part in consensus. */
 export function emptyHardState(boot: string): HardState {
@@ -95,19 +99,6 @@ function flagsOf(hardState: HardState): number {
   );
 }
 
-function writeJoinTargets(writer: FieldWriter, targets: readonly string[]): void {
-  writer.u8(targets.length);
-  for (const target of targets) writer.block(new TextEncoder().encode(target));
-}
-
-function readJoinTargets(reader: FieldReader): string[] {
-  const count = reader.u8();
-  if (count === 0 || count > MAX_JOIN_TARGETS)
-    throw new FormatError(`invalid number of join targets: ${count}`);
-  const decoder = new TextDecoder();
-  return Array.from({ length: count }, () => decoder.decode(reader.block(MAX_TARGET_BYTES)));
-}
-
 export function encodeHardState(hardState: HardState): Uint8Array<ArrayBuffer> {
   const { current, instance, acceptor } = hardState;
   const writer = new FieldWriter();
@@ -119,7 +110,7 @@ export function encodeHardState(hardState: HardState): Uint8Array<ArrayBuffer> {
   instanceCodec.write(writer, instance);
   if (acceptor.promised !== undefined) ballotCodec.write(writer, acceptor.promised);
   if (acceptor.accepted !== undefined) acceptedCodec.write(writer, acceptor.accepted);
-  if (isDissolved(hardState)) writeJoinTargets(writer, hardState.joinTargets);
+  if (isDissolved(hardState)) joinTargetsCodec.write(writer, hardState.joinTargets);
   return writer.toBytes();
 }
 
@@ -135,7 +126,7 @@ export function decodeHardState(bytes: Uint8Array): HardState {
   const instance = instanceCodec.read(reader);
   const promised = (flags & PROMISED) === 0 ? undefined : ballotCodec.read(reader);
   const accepted = (flags & ACCEPTED) === 0 ? undefined : acceptedCodec.read(reader);
-  const joinTargets = (flags & DISSOLVED) === 0 ? [] : readJoinTargets(reader);
+  const joinTargets = (flags & DISSOLVED) === 0 ? [] : joinTargetsCodec.read(reader);
   reader.end();
   const current = encoded.length === 0 ? undefined : decodeTopology(encoded);
   return { instanceId, current, instance, acceptor: { promised, accepted }, joinTargets };
