@@ -290,6 +290,15 @@ export function copiesOf(layout: Layout): number {
   return Math.min(layout.replicas, ownersIn(layout).length);
 }
 
+/** Whether a test holds for more than half of the voters, the members of the target layout. */
+export function isMajorityIn(
+  topology: Topology | undefined,
+  test: (id: string) => boolean,
+): boolean {
+  const voters = topology?.target.members ?? [];
+  return 2 * voters.filter(({ id }) => test(id)).length > voters.length;
+}
+
 /** Finds a member by id. */
 export function memberOf(layout: Layout, id: string): Member | undefined {
   return layout.members.find((member) => member.id === id);

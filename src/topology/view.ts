@@ -15,6 +15,7 @@ import { inSyncOwners, ownersFor, type Role, rulesOf, type StrategyRules } from 
 import {
   durableDatabasesOf,
   idsOf,
+  isMajorityIn,
   type Layout,
   type Member,
   memberOf,
@@ -527,10 +528,9 @@ export class ClusterView {
     return this.isMajority((id) => this.isAlive(id));
   }
 
-  /** Whether a test holds for more than half of the members. Only the target layout's vote. */
+  /** Whether a test holds for more than half of the voters of this view's topology. */
   isMajority(test: (id: string) => boolean): boolean {
-    const voters = this.#topology?.target.members ?? [];
-    return 2 * voters.filter(({ id }) => test(id)).length > voters.length;
+    return isMajorityIn(this.#topology, test);
   }
 
   /** Whether a majority of members is unreachable, and so may proceed without this node. */

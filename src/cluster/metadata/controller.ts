@@ -22,7 +22,13 @@ import type { Timer } from '../../base/timers.js';
 import { FAILURE_TIMEOUT_MS } from '../../config/config.js';
 import { type Bootstrap, hasOtherSeeds, INITIAL_VERSION } from '../../topology/bootstrap.js';
 import type { Change } from '../../topology/change.js';
-import { type Member, memberOf, membersOf, type Topology } from '../../topology/topology.js';
+import {
+  isOwnerIn,
+  type Member,
+  memberOf,
+  membersOf,
+  type Topology,
+} from '../../topology/topology.js';
 import { topologyDigest } from '../../topology/topologyCodec.js';
 import { haveSameVersions } from '../../topology/versions.js';
 import type { Gossip } from '../membership/gossip.js';
@@ -74,7 +80,10 @@ export interface ControllerDeps
   /** Absent if the node has no store. */
   readonly joinCheck?: JoinCheck | undefined;
   readonly log?: Logger;
-  /** Called when either changes. `mayRejoin`: the node's keys may yet enter another cluster. */
+  /**
+   * Called when either argument changes. `mayRejoin` says that the node's keys may yet enter
+   * another cluster.
+   */
   readonly onUnconfirmed?: ((isUnconfirmed: boolean, mayRejoin: boolean) => void) | undefined;
   /** Called when this node has no state for the cluster that it learns of next. */
   readonly onEmptyState?: () => void;
@@ -188,14 +197,14 @@ export class Controller {
     if (this.#cluster !== undefined && this.#cluster !== topology.cluster) {
       // This node may once have been a member of that cluster, but has none of its data.
       deps.onEmptyState?.();
-      // Its other threads still have the old topology.
+      // The new cluster is unconfirmed at first, because other threads still have the old topology.
       this.#listen();
     }
     this.#cluster = topology.cluster;
     if (topology.target.members.length > 1) this.#firstPeersMs ??= deps.clock.monotonicMs();
     this.#wasConfirmed ||= !this.#isUnconfirmed;
     // A node that crashed just before its removal may have been made an owner again.
-    const isOwner = (memberOf(topology.target, gossip.self.id)?.weight ?? 0) > 0;
+    const isOwner = isOwnerIn(topology.target, gossip.self.id);
     if (isOwner && topology.target.members.length > 1 && this.metadata.isMember)
       this.departures.setHasLeft(false);
     this.#successors.onTopology(topology, deps.clock.monotonicMs());
@@ -247,8 +256,8 @@ export class Controller {
     if ((formsAlone || metadata.isAlone) && !staysAlone && canBeFound) this.#listen(mayRejoin);
     this.#updateConfirmation();
     joinCheck?.setJoining(metadata.isDissolved);
-    if (metadata.startedEmpty) onEmptyState?.();
-    if (known !== undefined) this.#onTopology(known);
+    if (known === undefined) onEmptyState?.();
+    else this.#onTopology(known);
     metadata.start();
     if (formsAlone) metadata.setDiscoveredVoters([gossip.self.id]);
     // At once, so that the version of an upgraded single node can be raised when it is ready.
@@ -382,7 +391,7 @@ export class Controller {
 
   /** Dissolves a one-node cluster, whatever it holds, and asks these nodes to admit this one. */
   dissolve(targets: readonly string[]): void {
-    // At once, because the event may have to wait for the disk.
+    // The cluster becomes unconfirmed now, because the dissolution may have to wait for the disk.
     this.#listen();
     this.metadata.dissolve(targets);
   }
@@ -454,7 +463,7 @@ export class Controller {
     this.#reconcile();
   }
 
-  /** A failover does not wait for the next tick. */
+  /** Reconciles after a short delay, so that a failover does not wait for the next tick. */
   reconcileSoon(): void {
     this.#reconcileTimer?.cancel();
     this.#reconcileTimer = this.#deps.timers.after(REFUTATION_MS, () => this.#reconcile()).unref();
@@ -468,7 +477,8 @@ export class Controller {
     const liveness = this.#liveness(topology, nowMs);
     const early = this.#liveness(topology, nowMs, FIRST_CONTACT_DEMOTION_MS);
     if (!reachesMajority(topology, liveness)) this.#inMinorityMs = nowMs;
-    // After a cut, the members come back to life one by one.
+    // After a network partition, gossip reports the members alive one by one. This node therefore
+    // demotes none of them until it has reached a majority for a whole failure timeout.
     const mayDemote = nowMs - this.#inMinorityMs >= FAILURE_TIMEOUT_MS;
     const isDemotion = ({ kind }: Change): boolean => kind === 'demote';
     const changesFor = (it: LivenessMap) => reconcile(gossip.self.id, topology, it, nowMs, policy);
@@ -503,7 +513,7 @@ export class Controller {
     const keys = ['host', 'port', 'gossipPort', 'clientAddress', 'zone'] as const;
     if (known === undefined) return;
     const isSame = keys.every((key) => known[key] === self[key]) && haveSameVersions(known, self);
-    // A single node has no use for the mask.
+    // A cluster of one node needs no update for a change of its durable databases alone.
     if (isSame && (known.durable === self.durable || target.members.length === 1)) return;
     this.metadata.propose({ kind: 'admit', member: self });
   }

@@ -79,8 +79,6 @@ export class MetadataService {
   readonly #queue: QueuedEvent[] = [];
   /** Local events that were rolled back on a full disk, replayed at the next retry. */
   readonly #deferred: QueuedEvent[] = [];
-  /** Whether the node started without a topology. */
-  readonly startedEmpty: boolean;
   readonly #idleWaiters: (() => void)[] = [];
   #saving = false;
   /** The longest that a save or a vote has taken for the pending change. */
@@ -102,7 +100,6 @@ export class MetadataService {
       saved === undefined ? emptyHardState(self.instanceId) : decodeHardState(saved);
     const { current } = hardState;
     if (current !== undefined && !canRun(self, current)) throw versionError(self, current);
-    this.startedEmpty = current === undefined;
     this.#state = initialState(self, hardState, bootstrap);
   }
 

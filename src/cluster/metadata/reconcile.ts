@@ -14,9 +14,17 @@
  * A read-only member, whose disk is full or has failed, is demoted too. It cannot save a proposal,
  * so it is the controller only if all live members are read-only.
  */
+
 import type { Change } from '../../topology/change.js';
 import { mayHaveOnlyCopy } from '../../topology/replicaSets.js';
-import { isDraining, type Member, membersOf, type Topology } from '../../topology/topology.js';
+import {
+  isDraining,
+  isMajorityIn,
+  type Member,
+  membersOf,
+  ownersIn,
+  type Topology,
+} from '../../topology/topology.js';
 
 /** A member's state according to gossip. */
 export interface Liveness {
@@ -45,7 +53,7 @@ export type LivenessMap = ReadonlyMap<string, Liveness>;
  */
 const BATCH_MS = 1_500;
 
-const isAlive = (liveness: LivenessMap, { id }: Member): boolean => {
+const isAlive = (liveness: LivenessMap, id: string): boolean => {
   const state = liveness.get(id)?.state;
   return state === 'alive' || state === 'suspect';
 };
@@ -55,20 +63,15 @@ const isReadOnly = (liveness: LivenessMap, { id }: Member): boolean =>
 
 /** The id of the controller according to this view of liveness. */
 export function controllerOf(topology: Topology, liveness: LivenessMap): string | undefined {
-  const alive = topology.target.members.filter((member) => isAlive(liveness, member));
+  const alive = topology.target.members.filter((member) => isAlive(liveness, member.id));
   const writable = alive.filter((member) => !isReadOnly(liveness, member));
   // A demoted member has been away, and may still take others for dead.
   return (writable.find(({ demoted }) => !demoted) ?? writable[0] ?? alive[0])?.id;
 }
 
-function seesMajority({ target: { members } }: Topology, liveness: LivenessMap): boolean {
-  return 2 * members.filter((member) => isAlive(liveness, member)).length > members.length;
-}
-
 /** Suspects do not count: an isolated node suspects the others for long before they are dead. */
-export function reachesMajority({ target: { members } }: Topology, liveness: LivenessMap): boolean {
-  const reached = members.filter(({ id }) => liveness.get(id)?.state === 'alive');
-  return 2 * reached.length > members.length;
+export function reachesMajority(topology: Topology, liveness: LivenessMap): boolean {
+  return isMajorityIn(topology, (id) => liveness.get(id)?.state === 'alive');
 }
 
 const isDown = (liveness: LivenessMap, { id }: Member): boolean => {
@@ -108,7 +111,7 @@ function demotions(
   nowMs: number,
   policy: ReconcilePolicy,
 ): Change[] {
-  const owners = members.filter(({ weight }) => weight > 0);
+  const owners = ownersIn({ members });
   const impaired = owners.filter(
     (member) => member.demoted || isDown(liveness, member) || isReadOnly(liveness, member),
   );
@@ -137,9 +140,10 @@ export function reconcile(
   nowMs: number,
   policy: ReconcilePolicy,
 ): Change[] {
-  if (controllerOf(topology, liveness) !== self || !seesMajority(topology, liveness)) return [];
+  const seesMajority = isMajorityIn(topology, (id) => isAlive(liveness, id));
+  if (controllerOf(topology, liveness) !== self || !seesMajority) return [];
   const { members, replicas } = topology.target;
-  const alive = members.filter((member) => isAlive(liveness, member));
+  const alive = members.filter((member) => isAlive(liveness, member.id));
   const stateAgeMs = ({ id }: Member): number => nowMs - (liveness.get(id)?.sinceMs ?? nowMs);
   const down = members.filter((member) => isDown(liveness, member));
   const lost = down.filter(
