@@ -1,15 +1,17 @@
 /** The uses of a repair session: the repair of shared keys, and the stream of a migration. */
+
 import { databaseOf } from '../../base/databases.js';
 import { attempt, interrupt, type Task } from '../../base/task.js';
 import type { Selection } from '../../pipeline/walk.js';
+import { OFFERS, walk } from '../../pipeline/walk.js';
 import { CHECKPOINT_UNIT_MS, type Store } from '../../store/store.js';
 import type { NodeContext } from '../replication/nodeContext.js';
 import type { SendBatch } from './batches.js';
+import { execute, OFFER, purgeFrame, selectByStatus } from './batches.js';
 import type { Checkpoints } from './checkpoints.js';
 import type { Forgetting } from './forgetting.js';
 import type { HashTreeCache } from './hashTreeCache.js';
 import { isAmong, type PartitionFilter, selectByOwners, selectPartitions } from './keySelection.js';
-import { dropEvictedLeftovers } from './leftovers.js';
 import type { RepairClient } from './repairClient.js';
 import type { RepairResult } from './repairMessage.js';
 import {
@@ -26,7 +28,7 @@ export interface RepairOperationsDeps extends Omit<NodeContext, 'random'> {
   readonly store: Store;
   readonly sendLocalBatch: SendBatch;
   /** While this is true, the store would reject a peer's older keys, so none are fetched. */
-  readonly hasLocalClears?: () => boolean;
+  readonly hasLocalClears: () => boolean;
   readonly client: RepairClient;
   readonly trees: HashTreeCache;
   readonly checkpoints: Checkpoints;
@@ -96,8 +98,9 @@ export class RepairOperations {
     const ageMs = (status.checkpoint - (known ?? Number.NaN)) * CHECKPOINT_UNIT_MS;
     const checkpoint = ageMs >= 0 && ageMs < CHECKPOINT_MAX_AGE_MS ? known : undefined;
     const { mayBeStale, isRecovering } = progress.replicaState;
-    // If any repair pulled keys in use, peers would keep each other's in use forever.
-    // Those pass the eviction watermark, so a peer that may have missed writes is no source.
+    // Only a node that may be stale pulls the peer's keys in use. If every repair did, peers would
+    // keep each other's keys in use forever. Such keys pass the eviction watermark, so they must
+    // not come from a peer that may have missed writes.
     const isSource = !status.isRecovering && view.isInSync(peer);
     const hasMissedNotices = mayBeStale && isSource;
     const missed =
@@ -146,7 +149,7 @@ export class RepairOperations {
       !this.#isStopped &&
       client.isConnected(peer) &&
       progress.peers.runIdOf(row) === run &&
-      !hasLocalClears?.() &&
+      !hasLocalClears() &&
       options.shouldContinue();
     const limits = {
       maxSkewMs,
@@ -165,7 +168,7 @@ export class RepairOperations {
   *stream({ source: peer, isWanted, isLeftover, ...options }: StreamRequest): Task {
     const { view, store, log } = this.#deps;
     const leftovers = selectPartitions(view, isLeftover);
-    yield* attempt(dropEvictedLeftovers(this.#storesFor(peer), leftovers, options.shouldContinue));
+    yield* attempt(this.#dropEvictedLeftovers(peer, leftovers, options.shouldContinue));
     const selection = selectPartitions(view, isWanted);
     let fullDatabase: number | undefined;
     const { complete } = yield* this.#runSession({
@@ -184,6 +187,20 @@ export class RepairOperations {
     if (complete) return yield* this.#deps.forgetting.adoptWatermarksOf(peer);
     if (fullDatabase !== undefined) log.warn({ database: fullDatabase }, WAITS_FOR_ROOM);
     interrupt();
+  }
+
+  /**
+   * Drops the selected local keys that the source may have evicted. A node can become the owner of
+   * a partition again before `cleanup.ts` has dropped its old copies. It has missed the writes in
+   * between, and a stream cannot bring those that the source has evicted since.
+   */
+  #dropEvictedLeftovers(peer: string, selection: Selection, shouldContinue: () => boolean): Task {
+    const { source, target } = this.#storesFor(peer);
+    return walk(target.send, selection, OFFERS, function* ({ frame }) {
+      if (!shouldContinue()) interrupt();
+      const evicted = yield* selectByStatus(source.sendBatch, frame, (it) => it === OFFER.evicted);
+      yield* execute(target.sendBatch, purgeFrame(evicted));
+    });
   }
 
   stop(): void {

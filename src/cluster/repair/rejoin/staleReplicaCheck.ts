@@ -104,11 +104,6 @@ export class StaleReplicaCheck {
     return isGraceElapsed ? this.#contactMs : this.#previousHorizonMs;
   }
 
-  /** Whether this node may hold keys that were deleted while it was offline. */
-  get isGraceExceeded(): boolean {
-    return this.#deps.replicaState.isGraceExceeded;
-  }
-
   /** Checks for contact once a second. `nowMs` is monotonic. */
   tick(nowMs: number): void {
     if (nowMs < this.#dueMs || this.#busy || this.#stopped) return;
@@ -123,7 +118,7 @@ export class StaleReplicaCheck {
 
   /** Aborts a running check and saves the last contact. */
   stop(): void {
-    if (!this.isGraceExceeded && !this.#stopped) this.#save();
+    if (!this.#deps.replicaState.isGraceExceeded && !this.#stopped) this.#save();
     this.#stopped = true;
   }
 

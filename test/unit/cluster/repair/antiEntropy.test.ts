@@ -85,6 +85,7 @@ class Fixture {
       sendLocal: this.a.send,
       sendLocalBatch: this.a.sendBatch,
       clearVersions: () => NO_CLEARS,
+      hasLocalClears: () => false,
       isReadOnly: () => this.isReadOnly,
       changeCount: () => this.a.rig.lane.changeCount(),
       isEmpty: false,

@@ -37,6 +37,7 @@ class Fixture {
   hours = 0;
   persisted: LastContact | undefined;
   #seconds = 0;
+  readonly replicaState = ReplicationProgress.create(1).replicaState;
   readonly check: StaleReplicaCheck;
 
   constructor(
@@ -59,7 +60,7 @@ class Fixture {
     this.check = new StaleReplicaCheck({
       view: this.view,
       sendLocal: senderFor(this.rigs.a),
-      replicaState: ReplicationProgress.create(1).replicaState,
+      replicaState: this.replicaState,
       isEmpty,
       clock: { nowMs: () => this.nowMs, monotonicMs: () => this.#seconds * 1000 },
       log: { info: () => {}, warn: () => {}, error: () => {}, debug: () => {} },
@@ -122,10 +123,10 @@ describe('a returning node', () => {
   test('drops old keys that no peer has after the grace period', async () => {
     const fixture = returning(30);
     for (const id of ['b', 'c']) fixture.horizons.set(id, fixture.nowMs);
-    expect(fixture.check.isGraceExceeded).toBe(true);
+    expect(fixture.replicaState.isGraceExceeded).toBe(true);
     expect(fixture.check.deletionHorizonMs).toBe(START_MS + HOUR_MS);
     fixture.tick();
-    await expect.poll(() => fixture.check.isGraceExceeded).toBe(false);
+    await expect.poll(() => fixture.replicaState.isGraceExceeded).toBe(false);
     expect(fixture.keys).toEqual(['shared', 'own']);
     expect(fixture.saved).toBe(fixture.nowMs);
   });
@@ -133,7 +134,7 @@ describe('a returning node', () => {
   test('drops nothing within the grace period', () => {
     const fixture = returning(25);
     for (const id of ['b', 'c']) fixture.horizons.set(id, fixture.nowMs);
-    expect(fixture.check.isGraceExceeded).toBe(false);
+    expect(fixture.replicaState.isGraceExceeded).toBe(false);
     fixture.tick();
     expect(fixture.keys).toEqual(['deleted', 'shared', 'own']);
     expect(fixture.saved).toBe(fixture.nowMs);
@@ -143,7 +144,7 @@ describe('a returning node', () => {
     const fixture = returning(1000);
     for (const id of ['b', 'c']) fixture.horizons.set(id, START_MS + 20 * HOUR_MS);
     fixture.tick();
-    await expect.poll(() => fixture.check.isGraceExceeded).toBe(false);
+    await expect.poll(() => fixture.replicaState.isGraceExceeded).toBe(false);
     expect(fixture.keys).toEqual(['deleted', 'shared', 'own']);
   });
 
@@ -151,7 +152,7 @@ describe('a returning node', () => {
     const fixture = returning(1000);
     for (const id of ['b', 'c']) fixture.horizons.set(id, START_MS + 20 * HOUR_MS);
     fixture.tick();
-    await expect.poll(() => fixture.check.isGraceExceeded).toBe(false);
+    await expect.poll(() => fixture.replicaState.isGraceExceeded).toBe(false);
     expect(fixture.persisted).toEqual({
       contactMs: fixture.nowMs,
       deletionHorizonMs: START_MS + HOUR_MS,
@@ -170,10 +171,10 @@ describe('a returning node', () => {
     fixture.rigs.a.store.rejectWrites(STATUS.DISK_FULL);
     fixture.tick();
     await new Promise((resolve) => setTimeout(resolve, 100));
-    expect([fixture.check.isGraceExceeded, fixture.keys.length]).toEqual([true, 3]);
+    expect([fixture.replicaState.isGraceExceeded, fixture.keys.length]).toEqual([true, 3]);
     fixture.rigs.a.store.rejectWrites(0);
     fixture.tick();
-    await expect.poll(() => fixture.check.isGraceExceeded).toBe(false);
+    await expect.poll(() => fixture.replicaState.isGraceExceeded).toBe(false);
     expect(fixture.keys).toEqual(['shared', 'own']);
   });
 
@@ -183,7 +184,7 @@ describe('a returning node', () => {
     fixture.horizons.set('b', START_MS);
     fixture.horizons.set('c', fixture.nowMs);
     fixture.tick();
-    await expect.poll(() => fixture.check.isGraceExceeded).toBe(false);
+    await expect.poll(() => fixture.replicaState.isGraceExceeded).toBe(false);
     // The copy on b is ignored because b was offline too.
     expect(fixture.keys).toEqual(['shared', 'own']);
   });
@@ -195,11 +196,11 @@ describe('a returning node', () => {
     fixture.connected.add('b');
     fixture.tick();
     await new Promise((resolve) => setTimeout(resolve, 20));
-    expect(fixture.check.isGraceExceeded).toBe(true);
+    expect(fixture.replicaState.isGraceExceeded).toBe(true);
     expect([fixture.saved, fixture.keys.length]).toEqual([START_MS + HOUR_MS, 3]);
     fixture.horizons.set('b', fixture.nowMs);
     fixture.tick();
-    await expect.poll(() => fixture.check.isGraceExceeded).toBe(false);
+    await expect.poll(() => fixture.replicaState.isGraceExceeded).toBe(false);
     expect(fixture.keys).toEqual(['shared', 'own']);
   });
 
@@ -208,15 +209,15 @@ describe('a returning node', () => {
     fixture.put('shared', 0, 'a', 'b', 'c');
     fixture.put('deleted', 0, 'a');
     fixture.tick();
-    expect(fixture.check.isGraceExceeded).toBe(false);
+    expect(fixture.replicaState.isGraceExceeded).toBe(false);
     fixture.connected.clear();
     fixture.hours = 25;
     fixture.tick();
     fixture.connected.add('b').add('c');
     for (const id of ['b', 'c']) fixture.horizons.set(id, fixture.nowMs);
     fixture.tick();
-    expect(fixture.check.isGraceExceeded).toBe(true);
-    await expect.poll(() => fixture.check.isGraceExceeded).toBe(false);
+    expect(fixture.replicaState.isGraceExceeded).toBe(true);
+    await expect.poll(() => fixture.replicaState.isGraceExceeded).toBe(false);
     expect(fixture.keys).toEqual(['shared']);
   });
 
@@ -226,7 +227,7 @@ describe('a returning node', () => {
     fixture.view.setTopology({ ...configuration, target: { ...configuration.target, members } });
     fixture.connected.clear();
     for (fixture.hours = 1; fixture.hours < 50; fixture.hours += 10) fixture.tick();
-    expect([fixture.check.isGraceExceeded, fixture.saved]).toEqual([
+    expect([fixture.replicaState.isGraceExceeded, fixture.saved]).toEqual([
       false,
       START_MS + 41 * HOUR_MS,
     ]);
@@ -234,14 +235,14 @@ describe('a returning node', () => {
 
   test('skips the check if it was the only member or is empty', () => {
     const fixture = returning(30);
-    expect(fixture.check.isGraceExceeded).toBe(true);
+    expect(fixture.replicaState.isGraceExceeded).toBe(true);
     const members = configuration.target.members.slice(0, 1);
     fixture.view.setTopology({ ...configuration, target: { ...configuration.target, members } });
     fixture.hours = 60;
     fixture.view.setTopology(configuration);
-    expect([fixture.check.isGraceExceeded, fixture.saved]).toEqual([false, fixture.nowMs]);
-    const { check } = new Fixture(0, 30, 'kept', true);
-    expect([check.isGraceExceeded, check.deletionHorizonMs]).toEqual([false, 0]);
+    expect([fixture.replicaState.isGraceExceeded, fixture.saved]).toEqual([false, fixture.nowMs]);
+    const { check, replicaState } = new Fixture(0, 30, 'kept', true);
+    expect([replicaState.isGraceExceeded, check.deletionHorizonMs]).toEqual([false, 0]);
   });
 
   test('saves the last contact every ten minutes and at shutdown', () => {
