@@ -131,7 +131,8 @@ export function measureFalsePositives(
   }
   world.network.conditions = { ...world.network.conditions, loss };
   world.run(forMs);
-  const probes = [...nodes.values()].reduce((sum, { gossip }) => sum + gossip.stats.probes, 0);
+  const buckets = [...nodes.values()].flatMap(({ gossip }) => [...gossip.stats.buckets]);
+  const probes = buckets.reduce((sum, count) => sum + count, 0);
   return { suspected, died, probes };
 }
 

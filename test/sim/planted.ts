@@ -190,9 +190,9 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
     description: 'each address in the join list is tried only once',
   },
   'left-is-dead': {
-    file: 'src/cluster/membership/gossip.js',
-    find: 'updateSelf({ state: "left" })',
-    replace: "updateSelf({ state: 'dead' })",
+    file: 'src/cluster/membership/memberList.js',
+    find: 'incarnation + 1, "left")',
+    replace: "incarnation + 1, 'dead')",
     description: 'a leaving node announces itself as dead',
   },
   'refutation-too-low': {

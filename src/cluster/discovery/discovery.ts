@@ -20,7 +20,9 @@ export type Resolve = (name: string, callback: (hosts: readonly string[]) => voi
 
 /** A seed address and the endpoints it resolves to. */
 export interface ResolvedSeed {
+  /** As configured: `HOST:GOSSIP_PORT`. */
   readonly address: string;
+  /** Empty until the name resolves. */
   readonly endpoints: readonly string[];
 }
 

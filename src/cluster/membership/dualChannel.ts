@@ -5,6 +5,7 @@
  *
  * Whatever is sent again takes both paths. While UDP is known to fail, everything does.
  */
+import { sumOf } from '../../base/sum.js';
 import type { BodyHandler, Channel } from '../transport/channel.js';
 
 /** The links to the members of this node's topology. */
@@ -28,7 +29,6 @@ export class DualChannel implements Channel {
   readonly #udp: Channel;
   /** By member, the latest probes in a row that only other paths than direct UDP have answered. */
   readonly #missed = new Map<string, { readonly count: number; readonly seq: number }>();
-  #missedCount = 0;
 
   constructor(udp: Channel) {
     this.#udp = udp;
@@ -51,7 +51,7 @@ export class DualChannel implements Channel {
   }
 
   get #usesLinks(): boolean {
-    return this.#missedCount >= MIN_MISSED_PROBES;
+    return sumOf([...this.#missed.values()], ({ count }) => count) >= MIN_MISSED_PROBES;
   }
 
   onBody(handler: BodyHandler): void {
@@ -65,7 +65,6 @@ export class DualChannel implements Channel {
   /** Records that probe `seq` has succeeded, but so far not by a direct UDP ping. */
   onUdpMissed(id: string, seq: number): void {
     this.#missed.set(id, { count: (this.#missed.get(id)?.count ?? 0) + 1, seq });
-    this.#missedCount++;
   }
 
   /** A late response shows that UDP works, and that only a node or the network is slow. */
@@ -75,7 +74,6 @@ export class DualChannel implements Channel {
 
   /** Call when a member has responded over UDP, or is gone. */
   forgetMisses(id: string): void {
-    this.#missedCount -= this.#missed.get(id)?.count ?? 0;
     this.#missed.delete(id);
   }
 

@@ -172,7 +172,7 @@ export class Gossip {
 
   /** Announces that this node is leaving, waits for that to spread, stops, and calls `done`. */
   leave(done: () => void): void {
-    const record = this.#memberList.updateSelf({ state: 'left' });
+    const record = this.#memberList.leave();
     const others = this.#memberList.others();
     for (const other of others)
       this.#packets.send(endpointOfMember(other), { kind: 'update', record });

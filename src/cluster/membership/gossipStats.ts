@@ -11,8 +11,6 @@ export class GossipStats {
   refutations = 0;
   /** Bodies that could not be parsed. */
   malformed = 0;
-  /** Successful probes. */
-  probes = 0;
   /** Total latency of successful probes. */
   probeMs = 0;
   /** Successful probes per latency bucket. The last bucket is unbounded. */
@@ -20,7 +18,6 @@ export class GossipStats {
 
   /** Records a successful probe. */
   recordProbe(tookMs: number): void {
-    this.probes++;
     this.probeMs += tookMs;
     let at = 0;
     while (at < PROBE_BOUNDS_MS.length && tookMs > (PROBE_BOUNDS_MS[at] as number)) at++;

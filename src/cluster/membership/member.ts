@@ -7,7 +7,9 @@
  *
  * So only the node itself can refute a suspicion or its death, by raising its incarnation.
  */
+
 import { endpointOf } from '../../base/hosts.js';
+import type { ResolvedSeed } from '../discovery/discovery.js';
 
 /** Member states in increasing precedence. The indexes are used on the wire. */
 export const MEMBER_STATES = ['alive', 'suspect', 'dead', 'left'] as const;
@@ -58,13 +60,9 @@ export interface GossipMember extends MemberRecord {
 }
 
 /** The status of a seed address. */
-export interface Seed {
-  /** As configured: `HOST:GOSSIP_PORT`. */
-  readonly address: string;
+export interface Seed extends ResolvedSeed {
   /** The node that last responded at this address. */
   readonly id: string | undefined;
-  /** Empty until the name resolves. */
-  readonly endpoints: readonly string[];
   /** Whether the address refers only to this node. */
   readonly self: boolean;
 }

@@ -94,16 +94,14 @@ export class MemberList {
     this.#others = undefined;
   }
 
-  /** Updates this node's record under a new incarnation. */
-  updateSelf(
-    change: Partial<Pick<MemberRecord, 'state' | 'weight' | 'zone' | 'port'>>,
-  ): GossipMember {
-    return this.#setIncarnation(this.#self.incarnation + 1, change);
+  /** Marks this node as having left, under a new incarnation. Returns its record. */
+  leave(): GossipMember {
+    return this.#setIncarnation(this.#self.incarnation + 1, 'left');
   }
 
-  #setIncarnation(incarnation: number, change: Partial<MemberRecord> = {}): GossipMember {
+  #setIncarnation(incarnation: number, state = this.#self.state): GossipMember {
     const sinceMs = this.#clock.monotonicMs();
-    this.#self = { ...this.#self, ...change, incarnation, sinceMs };
+    this.#self = { ...this.#self, state, incarnation, sinceMs };
     this.#put(this.#self);
     return this.#self;
   }

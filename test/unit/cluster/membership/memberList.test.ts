@@ -93,7 +93,7 @@ describe('an update about this node', () => {
 
   it("is stale if it is old or matches the node's own record", () => {
     const list = new MemberList(nodeInfo('a'), clock);
-    list.updateSelf({ weight: 2 });
+    list.merge(record('suspect', 1, 'a'));
     expect(list.merge(record('dead', 1, 'a'))).toBe('stale');
     expect(list.merge(record('alive', 2, 'a'))).toBe('stale');
     expect(list.self.incarnation).toBe(2);
@@ -135,7 +135,7 @@ describe('an update about this node', () => {
 
   it('does not revive the node after it has left', () => {
     const list = new MemberList(nodeInfo('a'), clock);
-    list.updateSelf({ state: 'left' });
+    list.leave();
     expect(list.merge(record('suspect', 2, 'a'))).toBe('stale');
     expect(list.merge(record('suspect', 3, 'a'))).toBe('refuted');
     expect(list.self.state).toBe('left');
