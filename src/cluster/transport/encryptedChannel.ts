@@ -227,8 +227,7 @@ export class EncryptedChannel implements Channel {
       this.stats.replayed++;
       return;
     }
-    this.#sessions.delete(from);
-    this.#sessions.set(from, session);
+    setLatest(this.#sessions, from, session, SESSIONS_MAX);
     this.#bootIds.set(endpoint, from);
     this.#onBody(from, endpoint, body);
   }
@@ -271,10 +270,13 @@ export class EncryptedChannel implements Channel {
 
   #trust(endpoint: string, bootId: string, counter: number): void {
     const session = this.#sessions.get(bootId) ?? new ReplayWindow(counter);
-    this.#sessions.delete(bootId);
-    this.#sessions.set(bootId, session);
+    const evictsOldest = !this.#sessions.has(bootId) && this.#sessions.size === SESSIONS_MAX;
+    setLatest(this.#sessions, bootId, session, SESSIONS_MAX);
     this.#bootIds.set(endpoint, bootId);
-    this.#evictSession();
+    if (!evictsOldest) return;
+    for (const [address, known] of this.#bootIds) {
+      if (!this.#sessions.has(known)) this.#bootIds.delete(address);
+    }
   }
 
   #sendWaiting(endpoint: string): void {
@@ -283,16 +285,6 @@ export class EncryptedChannel implements Channel {
     const nowMs = this.#deps.clock.monotonicMs();
     for (const { body, sinceMs } of waiting?.bodies ?? []) {
       if (nowMs - sinceMs < WAIT_MS) this.send(endpoint, body);
-    }
-  }
-
-  /** Evicts the least recently seen session if there are too many. */
-  #evictSession(): void {
-    if (this.#sessions.size <= SESSIONS_MAX) return;
-    const [oldest] = this.#sessions.keys();
-    if (oldest !== undefined) this.#sessions.delete(oldest);
-    for (const [endpoint, bootId] of this.#bootIds) {
-      if (!this.#sessions.has(bootId)) this.#bootIds.delete(endpoint);
     }
   }
 }
