@@ -436,7 +436,7 @@ export class ClusterView {
     return this.#masterState;
   }
 
-  /** See `MasterState`, like the next three. */
+  /** This getter, `isIsolated`, `isUnreachable` and `isStopping` read `MasterState`. */
   get bypassed(): readonly string[] {
     return this.#masterState.bypassed;
   }
@@ -510,7 +510,7 @@ export class ClusterView {
     return ((this.#topology?.version ?? 0) << 16) | (this.#generation & 0xffff);
   }
 
-  /** Ends `isFailingOver` ahead of the main thread's message. */
+  /** Ends `isFailingOver` in this thread, before the main thread's message says so. */
   endFailover(): void {
     this.#servedAssignment = this.#assignment;
   }
@@ -561,9 +561,9 @@ export class ClusterView {
     return this.#roles.isConfirmed;
   }
 
-  /** Records that all other in-sync members know `version` and have sent their pending writes. */
-  confirm(version = this.#topology?.version): void {
-    if (this.hasConfirmedRoles || this.#topology?.version !== version) return;
+  /** Records that all in-sync peers know the topology and have sent their pending writes. */
+  confirm(): void {
+    if (this.hasConfirmedRoles) return;
     this.#roles.confirm();
     this.#hasRejoined ||= !this.isDemoted;
     this.#notifyLiveness();

@@ -127,9 +127,9 @@ test('a node is not ready until it has confirmed its roles', () => {
   const progress = ReplicationProgress.create(1);
   const view = viewOf('primary-replica');
   expect(recoveryReason(progress, view)).toMatch(/demoted until it has caught up/);
-  view.confirm(1);
+  view.confirm();
   expect(recoveryReason(progress, view)).toBeUndefined();
   const demoted = viewOf('chain', true);
-  demoted.confirm(1);
+  demoted.confirm();
   expect(recoveryReason(progress, demoted)).toMatch(/demoted until it has caught up/);
 });

@@ -51,7 +51,7 @@ describe('replica roles', () => {
   test('start on confirmation and survive unrelated topology changes', () => {
     const { view, topology } = primaryView('primary-replica');
     expect(view.canServe('write', KEY)).toBe(false);
-    view.confirm(1);
+    view.confirm();
     expect(view.canServe('write', KEY)).toBe(true);
     const [other = ''] = ['a', 'b', 'c'].filter((id) => id !== view.self);
     view.setTopology(applyChange(topology, setDemoted(other, true)));
@@ -60,21 +60,20 @@ describe('replica roles', () => {
 
   test('need a new confirmation after being lost and regained', () => {
     const { view, topology } = primaryView('chain');
-    view.confirm(1);
+    view.confirm();
     const second = applyChange(topology, setDemoted(view.self, true));
     view.setTopology(second);
     expect([view.isDemoted, view.canServe('write', KEY)]).toEqual([true, false]);
     view.setTopology(applyChange(second, setDemoted(view.self, false)));
     expect([view.isDemoted, view.canServe('write', KEY)]).toEqual([false, false]);
-    view.confirm(2);
     expect(view.canServe('write', KEY)).toBe(false);
-    view.confirm(3);
+    view.confirm();
     expect(view.canServe('write', KEY)).toBe(true);
   });
 
   test('exclude writes on a primary that is stepping down', () => {
     const { view } = primaryView('primary-replica');
-    view.confirm(1);
+    view.confirm();
     expect(view.canServe('write', KEY)).toBe(true);
     view.setMasterState({ ...NORMAL_STATE, isSteppingDown: true }, 1);
     expect([view.canServe('write', KEY), view.canServe('read', KEY)]).toEqual([false, true]);

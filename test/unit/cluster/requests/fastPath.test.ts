@@ -53,7 +53,7 @@ describe.each(['primary-replica', 'chain'] as const)('the fast path under %s', (
     const pick = <T>(some: readonly T[]): T => some[random.below(some.length)] as T;
     const counts = { local: 0, remote: 0 };
     for (let round = 0; round < 2_000; round++) {
-      if (round === 200) view.confirm(1);
+      if (round === 200) view.confirm();
       if (round === 1_500) view.setDown(['a', 'c']);
       const requests = Array.from({ length: 1 + random.below(3) }, () => [pick(OPS), pick(KEYS)]);
       const frame = concat(
@@ -74,7 +74,7 @@ describe.each(['primary-replica', 'chain'] as const)('the fast path under %s', (
 
   test('is not taken for levels, peeks or malformed requests', () => {
     const { view, isFast, routesLocally } = rig(strategy, false);
-    view.confirm(1);
+    view.confirm();
     const key = KEYS.find((candidate) => routesLocally(OP.GET, candidate)) ?? '';
     const good = encodeRequest({ op: OP.GET, key });
     expect([isFast(good), isFast(concat([good, encodeRequest({ op: OP.PING })]))]).toEqual([
@@ -95,7 +95,7 @@ describe.each(['primary-replica', 'chain'] as const)('the fast path under %s', (
 
   test("is never taken for a peer's frame", () => {
     const { view, session, isFast, routesLocally } = rig(strategy, false);
-    view.confirm(1);
+    view.confirm();
     const key = KEYS.find((candidate) => routesLocally(OP.GET, candidate)) ?? '';
     session.principal = PEER;
     expect(isFast(encodeRequest({ op: OP.GET, key }))).toBe(false);

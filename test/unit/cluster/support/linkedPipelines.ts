@@ -158,7 +158,7 @@ export class LinkedPipelines {
     }
     for (const { view } of this.nodes.values()) {
       view.setTopology(topology);
-      view.confirm(topology.version);
+      view.confirm();
     }
   }
 
