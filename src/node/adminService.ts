@@ -19,7 +19,6 @@ import type { PeerRpc } from '../admin/peerMethods.js';
 import { collectClusterCurves, collectClusterMetrics } from '../admin/peerStats.js';
 import { QuotaHealth } from '../admin/quotaHealth.js';
 import { ClusterScripts } from '../admin/redis/clusterScripts.js';
-import type { RespService } from '../admin/redis/respService.js';
 import { NodeScripts } from '../admin/redis/scriptCache.js';
 import type { SettingsAdmin } from '../admin/settingsAdmin.js';
 import { StrayKeys } from '../admin/strayKeys.js';
@@ -69,7 +68,7 @@ const COLLECTION_MS_PER_NODE = 40;
 
 export interface AdminServiceDeps extends Pick<DiagnosticsDeps, 'logLines'> {
   readonly settings: SettingsAdmin;
-  /** The main thread's. */
+  /** The server thread that runs on the main thread. */
   readonly thread: ServerThread;
   readonly askThreads: Supervisor['askAll'];
   readonly askEveryThread: Supervisor['askEvery'];
@@ -94,7 +93,7 @@ export class AdminService {
   #rpc: PeerRpc | undefined;
   #clusterScripts: ClusterScripts | undefined;
   #admin: ClusterAdmin | undefined;
-  #loading: Promise<{ diagnostics: NodeDiagnostics; redis: RespService }> | undefined;
+  #loading: Promise<NodeDiagnostics> | undefined;
   #standalone: StandaloneVersion | undefined;
   /** The counters at the latest CONFIG RESETSTAT. */
   #atRespReset: Snapshot | undefined;
@@ -145,11 +144,11 @@ export class AdminService {
     this.#rpc = rpc;
     rpc.serve('curve', () => curveOfNode(this.#sources));
     rpc.serve('metrics', () => packFamilies(collectNodeMetrics(this.#sources)));
-    rpc.serve('report', async (it) => (await this.#load()).diagnostics.report(it));
-    rpc.serve('liveRequests', async (it) => (await this.#load()).diagnostics.liveRequests(it));
-    rpc.serve('keyPage', async (request) => (await this.#keyList()).nodePage(request));
-    // Also on a node without a Redis port.
-    rpc.serve('scanSource', async () => (await this.#load()).redis.scanSource());
+    rpc.serve('report', async (it) => (await this.#load()).report(it));
+    rpc.serve('liveRequests', async (it) => (await this.#load()).liveRequests(it));
+    rpc.serve('keyPage', async (request) => (await this.#load()).keyList.nodePage(request));
+    // A node without a Redis port serves this too, because the scans of its peers need its keys.
+    rpc.serve('scanSource', async () => (await this.#load()).keyList.source());
     const scripts = this.#scripts;
     const { view, gossip } = node;
     const knownIds = () => gossip.members().flatMap(({ id }) => (id === view.self ? [] : id));
@@ -209,10 +208,10 @@ export class AdminService {
       return { ...stats, cluster };
     },
     changeSettings: ({ request, origin }) => this.#deps.settings.change(request, origin),
-    scanKeys: async (request) => (await this.#keyList()).page(request),
-    countKeys: async (request) => (await this.#keyList()).prefixes(request),
-    diagnostics: async (request) => (await this.#load()).diagnostics.collect(request),
-    getLiveRequests: async (it) => (await this.#load()).diagnostics.collectLiveRequests(it),
+    scanKeys: async (request) => (await this.#load()).keyList.page(request),
+    countKeys: async (request) => (await this.#load()).keyList.prefixes(request),
+    diagnostics: async (request) => (await this.#load()).collect(request),
+    getLiveRequests: async (it) => (await this.#load()).collectLiveRequests(it),
     scripts: (request) =>
       this.#clusterScripts?.handle(request) ?? this.#scripts.handle(request, systemClock.nowMs()),
     backupPage: (request) => this.#copies.page(request),
@@ -229,8 +228,8 @@ export class AdminService {
       if ((await this.#deps.dataLog?.syncEvictions()) !== false) return null;
       throw new StatusError(STATUS.UNAVAILABLE, 'the resident set could not be saved');
     },
-    respScanPlan: async () => (await this.#load()).redis.scanPlan(),
-    respKeyPage: async (request) => (await this.#keyList()).fetch(request),
+    respScanPlan: async () => (await this.#load()).keyList.plan(),
+    respKeyPage: async (request) => (await this.#load()).keyList.fetch(request),
     actOnThreads: async (action) => sumOf(await this.#deps.askEveryThread('act', action), Number),
     respClients: async () => (await this.#deps.askEveryThread('listRespClients', null)).flat(),
     respInfo: (detail) => {
@@ -259,23 +258,15 @@ export class AdminService {
     return this.#loading;
   }
 
-  async #keyList(): Promise<NodeDiagnostics['keyList']> {
-    return (await this.#load()).diagnostics.keyList;
-  }
-
   async #createDiagnostics() {
     const { NodeDiagnostics } = await import('../admin/diagnostics/diagnostics.js');
-    const { RespService } = await import('../admin/redis/respService.js');
     const { settings, thread, logLines, askThreads } = this.#deps;
     const { store, lane, view, progress } = thread;
-    const common = {
+    return new NodeDiagnostics({
       ...systemRuntime,
       view,
       incompleteReason: () => incompleteReason(progress, view),
       rpc: () => this.#rpc,
-    };
-    const diagnostics = new NodeDiagnostics({
-      ...common,
       lane,
       logLines,
       history: this.#history,
@@ -289,8 +280,6 @@ export class AdminService {
       pollThreads: (query) => askThreads('pollMonitor', query),
       inspectThreads: ((topic) => askThreads('inspect', topic)) as InspectThreads,
     });
-    const redis = new RespService({ ...common, store, scan: diagnostics.keyList });
-    return { diagnostics, redis };
   }
 
   #databases(): ReturnType<DiagnosticsDeps['databases']> {

@@ -3,9 +3,10 @@
  * scanned one after another, and each lists only the keys of which it is the first owner that is
  * not skipped. An owner that is down or may lack keys is skipped. If one has to be skipped later,
  * or the topology changes, keys move to owners that have been scanned already, so the scan starts
- * again and repeats keys. So it does after the restart of the owner that is being scanned.
+ * again and repeats keys. The scan also starts again if the owner that is being scanned restarts.
  */
 
+import { createHash } from 'node:crypto';
 import { ignore } from '../../base/ignore.js';
 import { jsonKeyOf } from '../../pipeline/monitoring/sampledKey.js';
 import { badRequest } from '../../protocol/badRequest.js';
@@ -16,6 +17,7 @@ import { STATUS } from '../../protocol/status.js';
 import { VALUE_ENCODINGS } from '../../protocol/typedValue.js';
 import { ENCODING_GZIP } from '../../protocol/wire.js';
 import type { PeerRpc } from '../peerMethods.js';
+import type { ScanPlan, ScanSource } from '../redis/messages.js';
 import { decodeCursor, encodeCursor, type KeyCursor } from './clusterScanCursor.js';
 import type { KeyListRequest, PrefixRequest } from './messages.js';
 import {
@@ -27,7 +29,7 @@ import {
 } from './nodeScan.js';
 import { estimateTotals, sumTotals } from './prefixTotals.js';
 
-/** Pages of nodes for one page of the cluster. */
+/** One page of the cluster is made from at most this many pages of nodes. */
 const MAX_NODE_PAGES = 4;
 
 export interface ClusterScanDeps extends NodeScanDeps {
@@ -130,7 +132,7 @@ export class ClusterScan {
       }
       pages.push(page);
       if (!('separator' in request)) limit -= page.keys.length;
-      const owners = this.owners(cursor.skipped);
+      const owners = this.#owners(cursor.skipped);
       progress = (owners.indexOf(cursor.node) + page.progress) / owners.length;
       const { run, position } = page;
       cursor = position === '0' ? this.#nextNode(cursor) : { ...cursor, run, position };
@@ -146,7 +148,7 @@ export class ClusterScan {
   async #sample(request: PrefixRequest, failed: string[] = []): Promise<[NodeKeys[], ScanState]> {
     const start = this.#start(failed);
     this.#check(start);
-    const owners = this.owners(start.skipped);
+    const owners = this.#owners(start.skipped);
     const results = await Promise.all(
       owners.map(async (node) => keysOf(await this.fetch({ ...request, ...start, node }))),
     );
@@ -158,7 +160,7 @@ export class ClusterScan {
   }
 
   /** The members that hold keys and are not skipped, in the order in which they are scanned. */
-  owners(skipped: readonly string[]): string[] {
+  #owners(skipped: readonly string[]): string[] {
     const { topology, name } = this.#deps.view;
     const members = (topology?.previous ?? topology?.target)?.members;
     const ids = members?.filter(({ weight }) => weight > 0).map(({ id }) => id) ?? [name];
@@ -167,19 +169,19 @@ export class ClusterScan {
 
   #start(failed: readonly string[]): KeyCursor {
     const skipped = [...new Set([...failed, ...this.#deps.view.down])];
-    const node = this.owners(skipped)[0] ?? '';
+    const node = this.#owners(skipped)[0] ?? '';
     return { version: this.#version, skipped, node, run: '', position: '0' };
   }
 
   #nextNode(cursor: KeyCursor): KeyCursor | undefined {
-    const node = this.owners(cursor.skipped).find((id) => id > cursor.node);
+    const node = this.#owners(cursor.skipped).find((id) => id > cursor.node);
     return node === undefined ? undefined : { ...cursor, node, run: '', position: '0' };
   }
 
   /** Why a scan without these members would miss keys, if it would. */
-  gapOf(skipped: readonly string[]): string | undefined {
+  #gapOf(skipped: readonly string[]): string | undefined {
     const { view, incompleteReason } = this.#deps;
-    if (view.topology === undefined && this.owners(skipped).length === 0)
+    if (view.topology === undefined && this.#owners(skipped).length === 0)
       return incompleteReason() ?? 'this node was not ready; start again';
     for (const holders of skipped.length === 0 ? [] : view.distinctHolders()) {
       const ids = holders.map(({ id }) => id);
@@ -190,10 +192,10 @@ export class ClusterScan {
   }
 
   #check({ skipped, node }: KeyCursor): void {
-    const gap = this.gapOf(skipped);
+    const gap = this.#gapOf(skipped);
     if (gap !== undefined) throw incompleteScan(gap);
     // This also keeps a forged cursor from naming an address for the RPC.
-    if (!this.owners(skipped).includes(node)) throw badCursor();
+    if (!this.#owners(skipped).includes(node)) throw badCursor();
   }
 
   /**
@@ -219,5 +221,31 @@ export class ClusterScan {
   /** This node's part of a scan. */
   nodePage(request: NodePageRequest): Promise<NodePage> {
     return scanNode(this.#deps, request);
+  }
+
+  /** Asks all owners for their state, to plan a scan of the Redis port (`numericScan.ts`). */
+  async plan(): Promise<ScanPlan> {
+    const version = this.#version;
+    const owners = this.#owners([]);
+    const described = await Promise.all(owners.map((id) => this.#describe(id)));
+    const sources = described.filter((source) => source !== undefined);
+    const skipped = owners.filter((_, at) => described[at] === undefined);
+    const identity = sources.map(({ id, run }) => `${id} ${run}`).join();
+    const digest = createHash('sha256').update(identity).digest().readUInt32LE();
+    return { version, sources, skipped, digest, gap: this.#gapOf(skipped) };
+  }
+
+  /** Resolves to undefined if the member does not respond, or may lack keys. */
+  async #describe(id: string): Promise<ScanSource | undefined> {
+    const { view, rpc } = this.#deps;
+    if (!view.isAlive(id)) return undefined;
+    return id === view.name ? this.source() : rpc()?.call(id, 'scanSource', null);
+  }
+
+  /** Describes this node for a plan. Returns undefined if the node may lack keys. */
+  source(): ScanSource | undefined {
+    const { view, runId, lane, incompleteReason } = this.#deps;
+    if (incompleteReason() !== undefined) return undefined;
+    return { id: view.name, run: runId, arenas: lane.arenaLanes.length };
   }
 }

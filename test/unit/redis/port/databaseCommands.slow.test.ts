@@ -2,7 +2,6 @@
 import { describe, expect, test } from 'vitest';
 import { ClusterScan } from '../../../../src/admin/diagnostics/clusterScan.js';
 import type { NodePage } from '../../../../src/admin/diagnostics/nodeScan.js';
-import { RespService } from '../../../../src/admin/redis/respService.js';
 import { clearTarget } from '../../../../src/base/databases.js';
 import { withResolvers } from '../../../../src/base/promises.js';
 import { DEFAULT_MAX_WORK } from '../../../../src/base/workBudget.js';
@@ -25,9 +24,10 @@ const namesOf = (count: number, length = 0): string[] =>
 function createNode(arenas: number, call = async (): Promise<NodePage | undefined> => undefined) {
   const harness = new PipelineHarness(arenas);
   const { pipeline, timers, view, lane, store } = harness;
-  const deps = { view, clock: timers, incompleteReason: () => undefined };
   const keyList = new ClusterScan({
-    ...deps,
+    view,
+    clock: timers,
+    incompleteReason: () => undefined,
     lane,
     rpc: () => ({ call, callAll: async () => new Map() }),
     runId: store.runId,
@@ -37,12 +37,11 @@ function createNode(arenas: number, call = async (): Promise<NodePage | undefine
       timers.runUntilIdle();
     },
   });
-  const service = new RespService({ ...deps, rpc: () => undefined, store, scan: keyList });
   /** `stepMs` passes between two readings of the thread's clock. */
   const state = { hops: 0, stepMs: 0, monotonicMs: 0 };
   const handleAdmin = (name: string, request: never) => {
     state.hops++;
-    return name === 'respScanPlan' ? service.scanPlan() : keyList.fetch(request);
+    return name === 'respScanPlan' ? keyList.plan() : keyList.fetch(request);
   };
   const monotonicMs = (): number => {
     state.monotonicMs += state.stepMs;
