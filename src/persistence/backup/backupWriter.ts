@@ -65,10 +65,6 @@ export class BackupWriter {
     this.#file = new LogFile(callbackFile(send), header, keys);
   }
 
-  get items(): number {
-    return this.#file.footer.puts;
-  }
-
   /** Copies an item into the output buffer. */
   put(fields: RecordFields, key: Uint8Array, value: Uint8Array): void {
     const file = this.#file;

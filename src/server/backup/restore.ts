@@ -91,8 +91,6 @@ const STRONG_FAILURES: Readonly<Record<number, string>> = {
   [STATUS.UNAVAILABLE]: 'a shard of the strong keyspace has no leader',
 };
 
-export type { RestoreSummary };
-
 /** A frame whose request ids count from 0. */
 interface Batch {
   readonly writer: FrameWriter;

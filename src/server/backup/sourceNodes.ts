@@ -74,19 +74,17 @@ export class Source {
   }
 
   /** Resolves if the node counts for a quorum under this node's topology. */
-  async check(timeoutMs = REQUEST_TIMEOUT_MS): Promise<void> {
+  async check(timeoutMs?: number): Promise<void> {
     await this.versions([PROBE_KEY], timeoutMs);
   }
 
-  async page(keys: KeySelection, output: WalkOutput, cursor: bigint): Promise<WalkPage> {
-    const build = (at: bigint): Uint8Array => walkRequest(keys, output, at);
-    const [page] = await this.#call([cursor], build, decodeWalkPage, REQUEST_TIMEOUT_MS);
-    return page as WalkPage;
+  page(keys: KeySelection, output: WalkOutput, cursor: bigint): Promise<WalkPage> {
+    return this.call(walkRequest(keys, output, cursor), decodeWalkPage);
   }
 
   /** Repeats a request until `decode` accepts its response. */
   async call<T>(request: Uint8Array, decode: Decode<T>): Promise<T> {
-    return (await this.#call([request], () => request, decode, REQUEST_TIMEOUT_MS))[0] as T;
+    return (await this.#call([request], () => request, decode))[0] as T;
   }
 
   /** Sends a frame of offers, and resolves to the statuses, which may be failures. */
@@ -103,10 +101,7 @@ export class Source {
   }
 
   /** The node's copies of the keys without their values, in order. */
-  versions(
-    keys: readonly Uint8Array[],
-    timeoutMs = REQUEST_TIMEOUT_MS,
-  ): Promise<ReplicaResponse[]> {
+  versions(keys: readonly Uint8Array[], timeoutMs?: number): Promise<ReplicaResponse[]> {
     const build = (key: Uint8Array): Uint8Array =>
       quorumPeekRequest(key, LEVEL_QUORUM, this.#deps.view.topology?.version ?? 0, false);
     return this.#call(keys, build, this.#decode, timeoutMs);
@@ -114,7 +109,7 @@ export class Source {
 
   /** Like `versions`, with the values. Neither counts as an access for eviction. */
   values(keys: readonly Uint8Array[]): Promise<ReplicaResponse[]> {
-    return this.#call(keys, (key) => peekRequest(key, true), this.#decode, REQUEST_TIMEOUT_MS);
+    return this.#call(keys, (key) => peekRequest(key, true), this.#decode);
   }
 
   /** The parts of an oversized collection or, if the key has changed, its new state. */
@@ -128,12 +123,7 @@ export class Source {
       return this.#decode(response);
     };
     do {
-      yield* await this.#call(
-        [key],
-        () => readPartRequest(key, cursor),
-        decode,
-        REQUEST_TIMEOUT_MS,
-      );
+      yield* await this.#call([key], () => readPartRequest(key, cursor), decode);
     } while (cursor !== 0n);
   }
 
@@ -145,7 +135,7 @@ export class Source {
     inputs: readonly Input[],
     build: (input: Input) => Uint8Array,
     decode: Decode<T>,
-    timeoutMs: number,
+    timeoutMs = REQUEST_TIMEOUT_MS,
   ): Promise<T[]> {
     const { view, clock, timers } = this.#deps;
     if (inputs.length === 0) return [];

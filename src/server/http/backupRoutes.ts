@@ -16,7 +16,6 @@ import type { LogLink } from '../../pipeline/executor.js';
 import { maxStoredFrameBytes } from '../../pipeline/sessions/limits.js';
 import { MISSING_SHARDS_HEADER, SKIPPED_NODES_HEADER } from '../../protocol/http/backupHeaders.js';
 import type { Principal } from '../../security/principal.js';
-import type { Store } from '../../store/store.js';
 import { Backup, type BackupContents } from '../backup/backup.js';
 import { ClusterItems } from '../backup/clusterItems.js';
 import { mayOutliveDelete } from '../backup/mergeForwarding.js';
@@ -40,7 +39,6 @@ const ONLY_THIS_NODE = 'to back up only this node, use --node (?scope=node over 
 const STANDALONE_MAX_SKEW_MS = 60_000;
 
 export interface BackupRoutesDeps extends RouteDeps {
-  readonly store: Pick<Store, 'durableDatabases'>;
   /** The data log, if persistence is on. Backups are encrypted with its key. */
   readonly log: LogLink | undefined;
   /** Source of the clock skew and recovery state. Absent on a standalone node. */

@@ -42,7 +42,6 @@ function backupOf(items: readonly Item[]): Uint8Array {
   for (const { key, value, ...fields } of items) {
     writer.put({ ...fields, kind: 'put' }, Buffer.from(key), Buffer.from(value));
   }
-  expect(writer.items).toBe(items.length);
   writer.finish();
   return Buffer.concat(chunks);
 }

@@ -5,16 +5,13 @@ import { firstVersionAt } from '../../../../src/base/versionTime.js';
 import { decodeFence } from '../../../../src/cluster/replication/epochFence.js';
 import { BackupWriter } from '../../../../src/persistence/backup/backupWriter.js';
 import { NO_KEYS } from '../../../../src/persistence/disk/encryption.js';
+import type { RestoreSummary } from '../../../../src/protocol/http/restoreOutcome.js';
 import { RequestReader } from '../../../../src/protocol/requestReader.js';
 import type { ResponseReader } from '../../../../src/protocol/responseReader.js';
 import { STATUS } from '../../../../src/protocol/status.js';
 import { TYPE_SET } from '../../../../src/protocol/wire.js';
 import type { MergeForwardingDeps } from '../../../../src/server/backup/mergeForwarding.js';
-import {
-  Restore,
-  type RestoreFailure,
-  type RestoreSummary,
-} from '../../../../src/server/backup/restore.js';
+import { Restore, type RestoreFailure } from '../../../../src/server/backup/restore.js';
 import { RestoreBuffers } from '../../../../src/server/backup/restoreBuffers.js';
 import { PipelineHarness } from '../../../support/pipelineHarness.js';
 import { firstTopology, member, viewIn } from '../../cluster/support/clusters.js';

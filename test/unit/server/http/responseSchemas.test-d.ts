@@ -6,7 +6,7 @@ import type { z } from 'zod';
 
 import type { StatsDocument } from '../../../../src/metrics/stats.js';
 import type * as responses from '../../../../src/protocol/http/responseSchemas.js';
-import type { RestoreSummary } from '../../../../src/server/backup/restore.js';
+import type { RestoreSummary } from '../../../../src/protocol/http/restoreOutcome.js';
 
 /** The types that are not derived from their schemas, by the names of those. */
 interface Documents {
