@@ -197,7 +197,8 @@ class RunningNode implements Node {
   readonly failure = this.#failure.promise;
   readonly decommissioned = this.#decommissioned.promise;
   readonly threads: number;
-  /** As at the start. `#settings` has the current values. */
+  port = 0;
+  /** The configuration at the node's start. `#settings` has the current values. */
   readonly #config: Config;
   readonly #settings: SettingsAdmin;
   readonly #parts: NodeParts;
@@ -282,10 +283,6 @@ class RunningNode implements Node {
 
   get name(): string {
     return this.#parts.logging.node;
-  }
-
-  get port(): number {
-    return this.#listener?.port ?? 0;
   }
 
   get protocolPorts(): ProtocolPorts {
@@ -547,7 +544,7 @@ class RunningNode implements Node {
     // Start the threads first, or early clients would be refused.
     await this.#startThreads(listener);
     await this.#parts.loadingServer?.close();
-    await listener.listen(bindHost(this.#config), port);
+    this.port = await listener.listen(bindHost(this.#config), port);
     await this.#ports?.listen(bindHost(this.#config));
   }
 

@@ -72,10 +72,10 @@ async function listen(tls?: TlsCredentials, maxClientSockets = 100) {
       ),
   } as unknown as ServerThread;
   const listener = (await loadListener('native')).forMainThread(thread, tls);
-  await listener.listen(HOST, 0);
+  const port = await listener.listen(HOST, 0);
   onTestFinished(() => listener.close());
   const open = (): TcpSocket => {
-    const socket = connect(listener.port, HOST).on('error', ignore);
+    const socket = connect(port, HOST).on('error', ignore);
     onTestFinished(() => void socket.destroy());
     return socket;
   };
@@ -83,13 +83,13 @@ async function listen(tls?: TlsCredentials, maxClientSockets = 100) {
     for (const task of state.polls.splice(0)) task();
     return state;
   };
-  return { listener, state, open, poll };
+  return { listener, port, state, open, poll };
 }
 
 describe.runIf(HAS_NATIVE)('the native listener', () => {
   it.each(['ws', 'wss'])('gives the client and peer links to uWebSockets.js (%s)', async (name) => {
     const hasTls = name === 'wss';
-    const { listener, poll } = await listen(hasTls ? { cert, key } : undefined);
+    const { listener, port, poll } = await listen(hasTls ? { cert, key } : undefined);
     const events = {
       onOpen: ignore,
       onMessage: ignore,
@@ -97,7 +97,7 @@ describe.runIf(HAS_NATIVE)('the native listener', () => {
       onClose: ignore,
       onProtocolError: ignore,
     };
-    const url = `${name}://${HOST}:${listener.port}${SOCKET_PATH}`;
+    const url = `${name}://${HOST}:${port}${SOCKET_PATH}`;
     const client = nodeSockets({ ca })(url, events);
     onTestFinished(() => client.terminate());
     await expect.poll(() => poll().opened).toEqual([BY_UWS]);
@@ -105,7 +105,7 @@ describe.runIf(HAS_NATIVE)('the native listener', () => {
     if (hasTls) listener.replaceTls({ cert, key });
     const link = new PeerLink({
       host: HOST,
-      port: listener.port,
+      port,
       name: 'peer',
       credentials: { ...NO_CREDENTIALS, hasTls },
       timers: systemTimers,
@@ -120,7 +120,7 @@ describe.runIf(HAS_NATIVE)('the native listener', () => {
   });
 
   it('serves other TLS clients with Node, and no HTTP after the offer of a WebSocket', async () => {
-    const { listener, open, poll } = await listen({ cert, key });
+    const { port, open, poll } = await listen({ cert, key });
     const timer = setInterval(poll, 20);
     onTestFinished(() => clearInterval(timer));
     const request = (ALPNProtocols: string[], version: string): Promise<string> => {
@@ -130,7 +130,7 @@ describe.runIf(HAS_NATIVE)('the native listener', () => {
     };
     expect(await request(['h2', 'http/1.1'], '1.0')).toMatch(/^HTTP\/1\.1 200 /);
     expect(await request([...ALPN_PROTOCOLS], '1.1')).toMatch(/^HTTP\/1\.1 400 .*WebSocket/s);
-    const other = new WebSocket(`wss://${HOST}:${listener.port}${SOCKET_PATH}`, SUBPROTOCOL, {
+    const other = new WebSocket(`wss://${HOST}:${port}${SOCKET_PATH}`, SUBPROTOCOL, {
       ca,
     });
     await once(other.on('error', ignore), 'open');

@@ -15,7 +15,7 @@ import type { TlsCredentials } from '../../src/security/tlsFiles.js';
 import { openLoadingServer } from '../../src/server/listeners/loadingServer.js';
 import { remoteEndpointOf } from '../../src/server/listeners/node/nodeExchange.js';
 import { TlsAcceptor } from '../../src/server/listeners/tlsAcceptor.js';
-import { isBinding, loadBinding } from '../../src/server/listeners/uws/binding.js';
+import { loadBinding } from '../../src/server/listeners/uws/binding.js';
 import { createSslApp } from '../../src/server/listeners/uws/sslApp.js';
 import { remoteEndpointOf as uwsEndpointOf } from '../../src/server/listeners/uws/uwsApp.js';
 import { MAX_RECORD_BYTES } from '../../src/sockets/tlsRecords.js';
@@ -39,7 +39,7 @@ async function echoCertificate(listener: string, tls: TlsCredentials): Promise<n
     return listenInTest(createServer((socket) => acceptor.accept(socket)));
   }
   const binding = await loadBinding();
-  if (!isBinding(binding)) throw new Error(binding.reason);
+  if ('reason' in binding) throw new Error(binding.reason);
   const app = createSslApp(binding, tls);
   onTestFinished(() => void app.close());
   app.any('/*', (reply, request) => reply.end(uwsEndpointOf(reply, request).certificate));

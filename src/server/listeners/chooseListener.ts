@@ -7,7 +7,7 @@ import type { ServerThread } from '../serverThread.js';
 import { Listener, type ListenerName, type SocketServer } from './listener.js';
 import { NodeServer } from './node/nodeServer.js';
 import { canHandOffSockets } from './socketHandOff.js';
-import { isBinding, type LoadFailure, loadBinding } from './uws/binding.js';
+import { type LoadFailure, loadBinding } from './uws/binding.js';
 import { NativeServer } from './uws/nativeServer.js';
 import { createSocketBuffers } from './uws/socketBuffers.js';
 import { loadSocketCalls } from './uws/socketCalls.js';
@@ -38,7 +38,7 @@ async function loadNative(): Promise<ListenerFactory | LoadFailure> {
   const calls = canHandOffSockets() ? loadSocketCalls() : undefined;
   if (calls === undefined) return { reason: `the native listener needs ${NEEDS_KOFFI}` };
   const binding = await loadBinding();
-  if (!isBinding(binding)) return binding;
+  if ('reason' in binding) return binding;
   const createServer = (thread: ServerThread, tls?: TlsCredentials): SocketServer =>
     new NativeServer({ binding, calls, thread, buffers: createSocketBuffers(thread.limits) }, tls);
   return {

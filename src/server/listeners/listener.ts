@@ -21,21 +21,11 @@ export interface SocketServer {
 export class Listener extends SocketDistributor {
   readonly #server: SocketServer;
   #ownReceiver: SocketReceiver | undefined;
-  #port = 0;
 
   /** `server` gets the sockets accepted while no I/O thread is attached. */
   constructor(server: SocketServer) {
     super((socket) => server.serve(socket));
     this.#server = server;
-  }
-
-  get port(): number {
-    return this.#port;
-  }
-
-  override async listen(host: string, port: number): Promise<number> {
-    this.#port = await super.listen(host, port);
-    return this.#port;
   }
 
   /** Makes this thread's server adopt descriptors, as that of an I/O thread does. */

@@ -140,7 +140,3 @@ function summarize(name: string, message: string): string {
   const { versions, platform, arch } = process;
   return `${name} has no usable binary for Node ${versions.node} on ${platform}-${arch}`;
 }
-
-export function isBinding(loaded: UwsBinding | LoadFailure): loaded is UwsBinding {
-  return 'App' in loaded;
-}

@@ -20,9 +20,9 @@ test('a message that the pipeline keeps with `slice` does not retain the whole r
     admit: () => ({ origin: '' }),
     open: () => ({ receive, onClose() {} }),
   } as unknown as ServerThread);
-  await listener.listen('127.0.0.1', 0);
+  const port = await listener.listen('127.0.0.1', 0);
   onTestFinished(() => listener.close());
-  const client = new WebSocket(`ws://127.0.0.1:${listener.port}${SOCKET_PATH}`, SUBPROTOCOL);
+  const client = new WebSocket(`ws://127.0.0.1:${port}${SOCKET_PATH}`, SUBPROTOCOL);
   onTestFinished(() => client.terminate());
   await once(client, 'open');
   client.send(Uint8Array.of(1, 2, 3));
