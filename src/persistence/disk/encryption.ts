@@ -23,6 +23,7 @@ import {
   hkdfSync,
 } from 'node:crypto';
 import { InputError } from '../../base/errors.js';
+import { freeBuffer } from '../../base/freeBuffer.js';
 
 export const KEY_BYTES = 32;
 /** Length of a key id, which identifies a key without revealing it. */
@@ -36,21 +37,6 @@ const ID_LABEL = 'orlop data key';
 const FILE_LABEL = 'orlop log file';
 /** The leading checksum of a block covers the ciphertext, so it is not part of the AAD. */
 const CHECKSUM_BYTES = 4;
-
-const { port1: closedPort } = new MessageChannel();
-closedPort.close();
-
-/**
- * Frees the buffer behind `bytes` immediately; it must not be shared with other data.
- *
- * Node's ciphers always allocate their output, and the garbage collector runs only after about 30
- * MB of such buffers accumulate. A buffer transferred to a closed port is detached and freed with
- * the undelivered message (HTML, "message port post message steps").
- * `ArrayBuffer.prototype.transfer(0)` would do the same, but Node 20 lacks it.
- */
-function freeBuffer(bytes: Uint8Array<ArrayBuffer>): void {
-  closedPort.postMessage(undefined, [bytes.buffer]);
-}
 
 function nonceOf(number: number): Uint8Array {
   const nonce = new Uint8Array(NONCE_BYTES);
@@ -84,7 +70,8 @@ export class FileCipher {
     cipher.setAAD(bytes.subarray(headerAt + CHECKSUM_BYTES, from));
     const ciphertext = cipher.update(bytes.subarray(from, to));
     bytes.set(ciphertext, from);
-    freeBuffer(ciphertext);
+    // Node's ciphers allocate a new buffer for each output.
+    freeBuffer(ciphertext.buffer);
     cipher.final();
     bytes.set(cipher.getAuthTag(), to);
   }
@@ -109,7 +96,7 @@ export class FileCipher {
     const plaintext = cipher.update(bytes.subarray(from, end));
     const isAuthentic = verifyTag(cipher);
     if (isAuthentic) into.set(plaintext);
-    freeBuffer(plaintext);
+    freeBuffer(plaintext.buffer);
     return isAuthentic;
   }
 }

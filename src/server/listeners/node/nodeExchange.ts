@@ -1,6 +1,6 @@
 /** `HttpExchange` on top of node:http. */
 import type { IncomingMessage, ServerResponse } from 'node:http';
-import { MessageChannel } from 'node:worker_threads';
+import { freeBuffer } from '../../../base/freeBuffer.js';
 import type { RemoteEndpoint } from '../../../security/remoteEndpoint.js';
 import { copyOfShared } from '../../../store/sharedMemoryCopy.js';
 import type { FlowControl, ReplyStream } from '../../backup/streams.js';
@@ -30,16 +30,9 @@ const MAX_AWAITED_BYTES = 1024 * 1024;
 
 const EMPTY = new Uint8Array(0);
 
-const { port1: closedPort } = new MessageChannel();
-closedPort.close();
-
-/**
- * Frees a chunk that has a buffer of its own, by transferring that to a closed port. V8 would let
- * tens of megabytes of chunks accumulate during a backup or restore before it collects them.
- */
+/** Frees a chunk of a backup or a restore, if it has a buffer of its own. */
 function free({ buffer, length }: Uint8Array): void {
-  if (length > 0 && length === buffer.byteLength)
-    closedPort.postMessage(undefined, [buffer as ArrayBuffer]);
+  if (length > 0 && length === buffer.byteLength) freeBuffer(buffer as ArrayBuffer);
 }
 
 export function hasBody({ headers }: IncomingMessage): boolean {
