@@ -28,13 +28,6 @@ interface Owner extends Member {
 /** Shares are rounded down, and whole partitions would be too coarse with a few ranges. */
 const PRECISION = 2 ** 24;
 
-function sum(
-  owners: readonly Owner[],
-  field: 'weight' | 'load' | 'fairLoad' | 'memoryBytes',
-): number {
-  return sumOf(owners, (owner) => owner[field]);
-}
-
 function percentText(fraction: number): string {
   return `${Math.round(100 * fraction)} %`;
 }
@@ -44,7 +37,7 @@ function shareWarnings(owners: readonly Owner[], copies: number, maxRatio: numbe
   for (const { zone, weight } of owners) zones.set(zone, (zones.get(zone) ?? 0) + weight);
   const heaviest = Math.max(...zones.values());
   // The copies of a key go to different zones, so such a zone leaves a part of its share to others.
-  const hasOversizedZone = heaviest * copies > sum(owners, 'weight');
+  const hasOversizedZone = heaviest * copies > sumOf(owners, (it) => it.weight);
   const weights = [...zones].map(([zone, weight]) => `${zone || 'no zone'}: ${weight}`).join(', ');
   return owners.flatMap(({ id, zone, load, fairLoad }) => {
     if (load <= maxRatio * fairLoad) return [];
@@ -67,9 +60,9 @@ function wayToShrink(zone: string, owners: readonly Owner[], copies: number): st
 
 function memoryWarnings(owners: readonly Owner[], copies: number, maxRatio: number): string[] {
   const known = owners.filter(({ memoryBytes }) => memoryBytes > 0);
-  const totalBytes = sum(known, 'memoryBytes');
-  const totalLoad = sum(known, 'load');
-  const totalFairLoad = sum(known, 'fairLoad');
+  const totalBytes = sumOf(known, (it) => it.memoryBytes);
+  const totalLoad = sumOf(known, (it) => it.load);
+  const totalFairLoad = sumOf(known, (it) => it.fairLoad);
   return known.flatMap(({ id, zone, load, fairLoad, memoryBytes }) => {
     const memoryShare = memoryBytes / totalBytes;
     // Any load beyond the fair one is not due to memory, and has its own warning.

@@ -11,7 +11,7 @@ import { type NotReadyReason, STARTING_MESSAGE } from '../admin/readiness.js';
 import { messageOf } from '../base/errors.js';
 import { loadNativeFunction } from '../base/ffi.js';
 import type { Logger } from '../base/logger.js';
-import type { Timer, Timers } from '../base/timers.js';
+import { MAX_TIMER_MS, type Timer, type Timers } from '../base/timers.js';
 import type { Environment } from '../config/variables.js';
 
 const NOT_READY_STATUSES = {
@@ -55,7 +55,6 @@ const STATUS_POLL_MS = 250;
 const EXTEND_INTERVAL_MS = 5_000;
 const EXTENSION_USEC = 60_000_000;
 const COMMAND_TIMEOUT_MS = 2_000;
-const MAX_TIMER_MS = 2 ** 31 - 1;
 
 export class ServiceNotifier {
   readonly #deps: ServiceNotifierDeps;

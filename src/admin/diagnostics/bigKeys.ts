@@ -5,6 +5,7 @@
  * The scan reads only item headers: it is no access for eviction, and loads nothing from disk.
  */
 import type { Runtime } from '../../base/runtime.js';
+import { setLatest } from '../../base/setLatest.js';
 import { sleep } from '../../base/timers.js';
 import { sampledKey } from '../../pipeline/monitoring/sampledKey.js';
 import { type SendRequest, visitEntries } from '../../pipeline/scan.js';
@@ -63,9 +64,7 @@ export class BigKeys {
   async scan(id: string): Promise<BigKeySample> {
     const before = this.#scans.get(id) ?? START;
     const progress = before.complete ? before : await this.#advance(before, Infinity);
-    this.#scans.delete(id);
-    this.#scans.set(id, progress);
-    for (const old of [...this.#scans.keys()].slice(0, -MAX_SCANS)) this.#scans.delete(old);
+    setLatest(this.#scans, id, progress, MAX_SCANS);
     const { cursor: _, ...report } = progress;
     return report;
   }

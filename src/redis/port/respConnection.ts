@@ -14,7 +14,7 @@
 import { coalesce } from '../../base/coalesce.js';
 import { ignore } from '../../base/ignore.js';
 import { invariant } from '../../base/invariant.js';
-import type { Timer } from '../../base/timers.js';
+import { MAX_TIMER_MS, type Timer } from '../../base/timers.js';
 import { OBJECT_BYTES } from '../../base/workBudget.js';
 import { MAX_HANDSHAKE_UNREAD_BYTES, maxUnreadBytes } from '../../pipeline/sessions/limits.js';
 import type { KillFilter } from '../../pipeline/sessions/session.js';
@@ -66,7 +66,6 @@ const BYTES_PER_TICK = 640 * 1024;
 const COMMANDS_PER_TICK = 512;
 /** How many conflicts one read may retry in the core. Further conflicts become CALLs. */
 const MAX_RETRIES = 16;
-const MAX_TIMER_MS = 2 ** 31 - 1;
 
 export class RespConnection
   extends ClientState
