@@ -23,13 +23,8 @@ export const PERMISSION_STREAM: u32 = 1 << 10;
 export const PERMISSION_REMOTE: u32 = 1 << 11;
 export const PERMISSIONS_PEER: u32 = PERMISSIONS_ALL | PERMISSION_PEER;
 
-/**
- * Whether `permissions` (one bit per command) allow `command`. The namespace and key are not used
- * yet.
- */
+/** Whether `permissions` (one bit per command) allow `command`. */
 @inline
-export function authorize(
-  permissions: u32, command: u32, namespace: u32, keyAt: u32, keyLength: u32,
-): bool {
+export function authorize(permissions: u32, command: u32): bool {
   return ((permissions >> command) & 1) != 0;
 }

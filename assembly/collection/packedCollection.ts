@@ -3,7 +3,7 @@
  * its start. It can be changed once it is in scratch space.
  */
 import { copyVectors, sameBytes } from "../base/bytes";
-import { TYPE_EXPIRING_HASH, TYPE_HASH, TYPE_STREAM } from "../base/wire";
+import { TYPE_EXPIRING_HASH, TYPE_STREAM } from "../base/wire";
 import { chargeBudget } from "../base/workBudget";
 import {
   PACKED_HEADER_BYTES, SCORE_BYTES, compareMember, hasScores, hasValues, memberAt, memberLength,

@@ -235,8 +235,8 @@ function validate(op: u32, permissions: u32, arrivalMs: u32): u32 {
   const isLocal = (op == OP_MERGE && has(FLAG_LOCATION | FLAG_RANK | FLAG_BASE | FLAG_DIGEST))
     || (op == OP_SCAN && has(FLAG_WITH_RANK));
   if (isLocal && !isOwn(permissions)) return STATUS_BAD_REQUEST;
-  if (!authorize(permissions, command, namespace_(), keyAt, keyLength)) return STATUS_FORBIDDEN;
-  if (isInternal(op) && !authorize(permissions, COMMAND_MERGE, namespace_(), keyAt, keyLength)) {
+  if (!authorize(permissions, command)) return STATUS_FORBIDDEN;
+  if (isInternal(op) && !authorize(permissions, COMMAND_MERGE)) {
     return STATUS_FORBIDDEN;
   }
   if (readOnlyStatus != STATUS_OK && isWrite(op) && !isApplyingBatch) return readOnlyStatus;

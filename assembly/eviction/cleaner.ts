@@ -46,7 +46,7 @@ import { nodeSegmentsNeeded, pagesNeeded } from "../memory/pendingItem";
 import { isProtectedByQuota, refreshQuotas } from "../memory/quota";
 import { freeRemovedTrees, hasRemovedTrees } from "../memory/removedTrees";
 import {
-  POOL_MAIN, POOL_SMALL, POOL_STUB, POOL_TOMBSTONE, SEGMENT_CLEANING, SEGMENT_SEALED, freeHint,
+  POOL_SMALL, POOL_STUB, POOL_TOMBSTONE, SEGMENT_CLEANING, SEGMENT_SEALED, freeHint,
   isNodePool, retireSegment, revokeSnapshots, sealSegment, segmentBase, segmentDead, segmentHeader,
   segmentUsed, segmentWord, swapWord, takeWouldGrow, wordOf, wordPool, wordStamp, wordState,
 } from "../memory/segment";

@@ -47,7 +47,7 @@ import {
 import { KIND_MAX, isPastDeadline } from "../commands/dispatch";
 import { summarize, summarizeMiss } from "../commands/messageSummary";
 import {
-  deadlineAt, flagsAt, idAt, isValidTtl, keyAtOf, keyLengthOf, kindAt, opcodeAt, readRequest,
+  deadlineAt, flagsAt, idAt, isValidTtl, keyLengthOf, kindAt, opcodeAt, readRequest,
   requestSize, simpleOpcodeAt,
 } from "../commands/request";
 import {
@@ -74,7 +74,7 @@ export function fastPathOpcode(at: u32, frame: u32): u32 {
   if (isPastDeadline(deadlineAt(at), load<u32>(frame, FRAME_ARRIVAL))) return 0;
   const permissions = load<u32>(frame, FRAME_PERMISSIONS);
   const command = select<u32>(COMMAND_SET, COMMAND_GET, isSet);
-  return select<u32>(op, 0, authorize(permissions, command, 0, keyAtOf(at), keyLength));
+  return select<u32>(op, 0, authorize(permissions, command));
 }
 
 /** Runs consecutive fast-path GETs from `slot` on; returns the next slot. */

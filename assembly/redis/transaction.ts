@@ -46,8 +46,6 @@ import { clearQuotaSweepPause } from "../eviction/sweep";
 import { exceedsShare, fitsEditRecord, recordedBytesMax } from "../commands/change";
 import { REFUSED, openCurrent, scratchEnd, statusOfResult } from "../commands/collectionAccess";
 import { draft, findDraft, isDraftOf } from "../commands/draft";
-import { get } from "../commands/get";
-import { keyAt, keyLength } from "../commands/request";
 import { scratchAt } from "../commands/response";
 import { BUILDING, openInSteps } from "../commands/stepwiseBuild";
 import { CONFLICT, NO_MEMORY, WRITTEN, current, entryAt, lookUp, present } from "../commands/write";
