@@ -1,4 +1,5 @@
 /** The figures of memory, for `/v1/stats` and `/metrics`. */
+import { residentBytes } from '../base/residentMemory.js';
 import { type Family, labelled, scalar } from './family.js';
 import type { Snapshot } from './snapshot.js';
 
@@ -9,7 +10,7 @@ export function memorySection({ store: { memory } }: Snapshot) {
     data_bytes: memory.dataBytes,
     bytes: memory.parts,
     min_store_bytes: memory.minStoreBytes,
-    resident_bytes: process.memoryUsage.rss(),
+    resident_bytes: residentBytes(),
   };
 }
 

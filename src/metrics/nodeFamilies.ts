@@ -7,6 +7,7 @@ import { X509Certificate } from 'node:crypto';
 import { MS_PER_S } from '../base/durations.js';
 import { violationCount } from '../base/invariant.js';
 import { mergeHistograms, readHistogram } from '../base/latencyHistogram.js';
+import { residentBytes } from '../base/residentMemory.js';
 import { COUNTER, type SharedState, TIER_HISTOGRAM_AT } from '../pipeline/sharedState.js';
 import { RULES } from '../security/audit.js';
 import { clusterFamilies } from './clusterFamilies.js';
@@ -188,7 +189,7 @@ function processFamilies(snapshot: Snapshot, { info, defaultLevel }: MetricSourc
     scalar('orlop_uptime_seconds', 'Time since the node started', snapshot.uptimeMs / 1000),
     ...prefixed('process_', [
       scalar('cpu_seconds_total', 'User and system CPU time of the process', cpuSeconds),
-      scalar('resident_memory_bytes', 'Resident memory of the process', process.memoryUsage.rss()),
+      scalar('resident_memory_bytes', 'Resident memory of the process', residentBytes()),
       scalar('start_time_seconds', 'Start time of the process since the Unix epoch', startSeconds),
     ]),
   ];

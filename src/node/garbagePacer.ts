@@ -8,6 +8,7 @@ import { runInNewContext } from 'node:vm';
 import { getEnvironmentData, setEnvironmentData } from 'node:worker_threads';
 import { type Clock, systemClock } from '../base/clock.js';
 import { ignore } from '../base/ignore.js';
+import { residentBytes } from '../base/residentMemory.js';
 import { MIB } from '../base/sizes.js';
 import { systemTimers, type Timers } from '../base/timers.js';
 import { COUNTER, increment, type ThreadCounters } from '../pipeline/sharedState.js';
@@ -43,15 +44,6 @@ const bufferBytes = (): number => getHeapStatistics().external_memory;
 /** New contexts have it once `setV8Flags` has run. */
 let gc: ((options?: { type: 'minor' }) => void) | undefined;
 
-/** Measuring takes a file descriptor. A process that has none left counts as full. */
-function freeBytesOf(limitBytes: number): number {
-  try {
-    return limitBytes - process.memoryUsage.rss();
-  } catch {
-    return 0;
-  }
-}
-
 /**
  * A buffer that has waited in a queue is old, so only a full collection frees it. That takes about
  * a tenth of a second of CPU time, so it comes earlier than V8's own only near the limit. Returns
@@ -59,7 +51,7 @@ function freeBytesOf(limitBytes: number): number {
  */
 function collectOldBuffers(growthBytes: number, limitBytes: number): boolean {
   if (growthBytes < OLD_GROWTH.minBytes) return false;
-  const freeBytes = freeBytesOf(limitBytes);
+  const freeBytes = limitBytes - residentBytes();
   if (growthBytes < OLD_GROWTH.share * freeBytes) return false;
   if (freeBytes < V8_GROWTH_BYTES) {
     // The pause is better than being killed, and no buffer is added during it.
@@ -90,7 +82,7 @@ async function paceUntilQuiet(pacing: Pacing, timers: Timers, clock: Clock): Pro
       bytes = bufferBytes();
       const isFast = Math.abs(bytes - lastBytes) > GROWTH_BYTES / 2;
       // Near the limit, the first burst after a pause must not wait for a long poll.
-      const isNearLimit = freeBytesOf(limitBytes) < 2 * V8_GROWTH_BYTES;
+      const isNearLimit = limitBytes - residentBytes() < 2 * V8_GROWTH_BYTES;
       delayMs = isFast || isNearLimit ? POLL_MS.min : Math.min(2 * delayMs, POLL_MS.max);
       liveBytes = Math.min(liveBytes, bytes);
       leastBytes = Math.min(leastBytes, bytes);

@@ -1,5 +1,5 @@
 /** The parts of memory add up and hold what their names say, and every output has the same ones. */
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { History } from '../../../src/admin/diagnostics/history.js';
 import { seededRandom } from '../../../src/base/random.js';
 import { collectNodeMetrics } from '../../../src/metrics/prometheus.js';
@@ -117,4 +117,20 @@ test('counts the stubs of the disk tier, and not their values', () => {
   expect(memory.parts.stubs / tier.items).toBeGreaterThan(30);
   expect(memory.parts.stubs / tier.items).toBeLessThan(40);
   expectConsistentOutputs(rig);
+});
+
+test('reports the peak of the resident memory while no file descriptor is left', () => {
+  const sources = metricSourcesOf(open(1).store, new ManualTimers());
+  const usage = vi.spyOn(process, 'resourceUsage');
+  usage.mockReturnValue({ ...process.resourceUsage(), maxRSS: 300 * 1024 });
+  const rss = vi.spyOn(process.memoryUsage, 'rss').mockImplementation(() => {
+    throw new Error('EMFILE: too many open files, uv_resident_set_memory');
+  });
+  onTestFinished(() => {
+    for (const spy of [usage, rss]) spy.mockRestore();
+  });
+  expect(statsDocument(sources).memory.resident_bytes).toBe(300 * MIB);
+  const families = collectNodeMetrics(sources);
+  const resident = families.find(({ name }) => name === 'process_resident_memory_bytes');
+  expect(resident?.samples).toMatchObject([{ value: 300 * MIB }]);
 });
