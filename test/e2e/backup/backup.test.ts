@@ -88,7 +88,10 @@ describe.each(SLOW_SUITE_LISTENERS)('backup and restore ($name)', ({ flags }) =>
     expect(gunzipSync(readFileSync(file)).subarray(0, 8).toString()).toBe('ORLOPLOG');
     await client.set('key 7', 'later');
     const restoreRun = await run('restore', file, '--merge');
-    expect(restoreRun.stdout).toContain(`0 of ${KEYS + 3} items restored; ${KEYS + 3} not newer`);
+    expect(restoreRun.stdout).toBe(
+      `0 of ${KEYS + 3} items restored; ${KEYS + 3} skipped, because the cluster already has ` +
+        'the same value, or a later write or delete\n',
+    );
     expect(await client.get('key 7')).toBe('later');
     expect(await client.getWithMeta('key 1')).toEqual(before);
   });
