@@ -14,8 +14,9 @@ import type {
   StatusDocument,
   StatusNode,
 } from '../../protocol/http/clusterDocuments.js';
-import type { ClientShell } from '../connectionFlags.js';
-import { print, printResult } from '../context.js';
+import type { ClientShell, ConnectionFlags } from '../connectionFlags.js';
+import { print, printResult, type Shell } from '../context.js';
+import { EXIT } from '../exitCodes.js';
 import { jsonText } from '../formatValue.js';
 import { fetchFromAnyNode } from '../nodeHttp.js';
 import { formatTable } from '../table.js';
@@ -134,9 +135,12 @@ function statusText(status: StatusDocument): string {
 }
 
 /** `orlop cluster status` */
-export async function showStatus(shell: ClientShell): Promise<void> {
+export async function showStatus(
+  shell: Shell<ConnectionFlags & { check?: boolean }>,
+): Promise<void> {
   const status = await fetchFromAnyNode<StatusDocument>('/cache/cluster/status', shell);
   print(shell, shell.flags.json ? jsonText(status) : statusText(status));
+  if (shell.flags.check && status.health.overall !== 'healthy') shell.setExitCode(EXIT.negative);
 }
 
 /** `orlop cluster nodes` */

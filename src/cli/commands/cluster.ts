@@ -8,7 +8,8 @@ import { type CliCommand, printResult, type Shell } from '../context.js';
 const EXAMPLES = `
 Examples:
   orlop cluster status                      nodes, data distribution and health issues
-  orlop cluster watch                       the same, refreshed every second
+  orlop cluster status --check              the same, and exits with 1 unless it is healthy
+  orlop cluster watch                       the status, refreshed every second
   orlop cluster slots 866                   the owners of a slot
   orlop cluster keyslot user:7              the slot of a key, as in Redis Cluster
   orlop cluster keyslot '{user:7}:cart'     keys with the same hash tag share a slot
@@ -24,6 +25,7 @@ export function define(cluster: CliCommand): void {
   cluster.description('Inspects and changes a cluster.').addHelpText('after', EXAMPLES);
   subcommand(cluster, 'status', 'show nodes, data distribution and health issues')
     .description('Shows the cluster as seen by the node.')
+    .option('--check', 'exit with 1 unless the cluster is healthy')
     .handle(showStatus);
   subcommand(cluster, 'nodes', 'list the members as seen by the node')
     .description('Lists the gossip members and their states.')

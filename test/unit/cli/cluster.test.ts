@@ -1,7 +1,7 @@
 import type { PassThrough } from 'node:stream';
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { forgetNode, leaveCluster, rebalance } from '../../../src/cli/cluster/changes.js';
-import { progressBar, showSlots } from '../../../src/cli/cluster/views.js';
+import { progressBar, showSlots, showStatus } from '../../../src/cli/cluster/views.js';
 import { fakeNode, newShell } from './support/fakeNode.js';
 
 const UNREACHABLE = '127.0.0.1:1';
@@ -42,4 +42,20 @@ test('slot counts come from ranges, not rounded percentages', async () => {
 test('the progress bar of a migration has only its 40 cells and the counts', () => {
   const bar = '█'.repeat(10) + '░'.repeat(30);
   expect(progressBar(1, 4, 2048)).toBe(`${bar} 25 % | 1 of 4 | 2kb`);
+});
+
+test.each([
+  ['healthy', true, []],
+  ['rebalancing', true, [[1]]],
+  ['degraded', true, [[1]]],
+  ['unavailable', true, [[1]]],
+  ['degraded', false, []],
+])('the status %s, with --check %s, sets the exit codes %j', async (overall, check, codes) => {
+  const status = { health: { overall, issues: [] } };
+  const { address } = await fakeNode(status);
+  const flags = { url: address, timeout, json: true, check };
+  const shell = { ...newShell(flags), flags, setExitCode: vi.fn() };
+  await showStatus(shell);
+  expect(JSON.parse(String((shell.stdout as PassThrough).read()))).toEqual(status);
+  expect(shell.setExitCode.mock.calls).toEqual(codes);
 });
