@@ -3,6 +3,7 @@ import { randomBytes } from 'node:crypto';
 import { appendFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as wait } from 'node:timers/promises';
+import { MemoryCgroups } from '../../../bench/lib/cgroup.js';
 import { SUPPORTED_VERSIONS } from '../../../src/base/clusterVersion.js';
 import { messageOf } from '../../../src/base/errors.js';
 import type { StatusDocument } from '../../../src/protocol/http/clusterDocuments.js';
@@ -15,7 +16,6 @@ import {
 import type { TestServer } from '../../e2e/support/server.js';
 import { addressOf } from '../cluster/network.js';
 import { Nodes, nameOf, until } from '../cluster/nodes.js';
-import { MemoryCgroups } from './memoryCgroups.js';
 import { unexpectedLines } from './oracles/logLines.js';
 import type { Report } from './report.js';
 
@@ -106,6 +106,8 @@ export class SoakCluster {
     const { flags, ca } = await writeSecrets(report.folder);
     const outdated = new Set(SLOTS);
     const cgroups = memoryLimitBytes ? new MemoryCgroups(memoryLimitBytes) : undefined;
+    // This runs after the handler that kills the nodes, which was added at its import.
+    if (cgroups) process.once('exit', () => cgroups.remove());
     const options = {
       flags: [...FLAGS, ...flags],
       persistent: true,
@@ -113,7 +115,7 @@ export class SoakCluster {
       tls: { ca },
       server: (n: number) => ({
         main: outdated.has(n) ? earlierMain : undefined,
-        wrapper: cgroups?.enter(n) ?? [],
+        wrapper: cgroups?.wrapper(`${n}`) ?? [],
         flags: ['--threads', n === LONG_LIVED ? '2' : '1'],
       }),
     };
