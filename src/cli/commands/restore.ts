@@ -56,10 +56,6 @@ Strong keys always get new versions. One that has changed since the backup is ke
 code is 1, because a counter or a fencing token would move back; --overwrite-strong accepts that.
 A key with a TTL never replaces one, so that a restore takes no lock from its holder.`;
 
-/** What the count `older` means to a user. */
-const ALREADY_STORED =
-  'skipped, because the cluster already has the same value, or a later write or delete';
-
 /** Size of one restore request. The node serves other clients between requests. */
 const BATCH_BYTES = 512 * 1024;
 /** Together longer than a node waits for the rest of an interrupted restore. */
@@ -224,16 +220,12 @@ async function restore(shell: Shell<RestoreFlags>, file: string): Promise<void> 
     items: total.items + unselected,
     unselected: unselected || undefined,
   };
-  const { text, omissions, notes } = describeRestore(
-    { ...summary, older: 0 },
-    {
-      merge: shell.flags.merge === true,
-      evicted,
-      overwriteHint: 'add --overwrite-strong, and select them with --prefix',
-    },
-  );
-  const older = total.older === 0 ? '' : `; ${total.older} ${ALREADY_STORED}`;
-  printResult(shell, { ...summary, evicted: evicted || undefined }, text + older);
+  const { text, omissions, notes } = describeRestore(summary, {
+    merge: shell.flags.merge === true,
+    evicted,
+    overwriteHint: 'add --overwrite-strong, and select them with --prefix',
+  });
+  printResult(shell, { ...summary, evicted: evicted || undefined }, text);
   if (!shell.flags.json) for (const note of notes) warn(shell, note);
   reportOmissions(shell, omissions);
 }

@@ -28,6 +28,8 @@ export interface RestoreOutcome {
 const counted = (...parts: (readonly [count: number | undefined, what: string])[]): string[] =>
   parts.flatMap(([count, what]) => (count ? [`${count} ${what}`] : []));
 
+const ALREADY_STORED =
+  'skipped, because the cluster already has the same value, or a later write or delete';
 const MERGE_NOTE =
   'a merge does not undo deletes or clears that the nodes remember; to get such keys back, ' +
   'restore their database or prefix without merging';
@@ -38,7 +40,7 @@ const STRONG_NOTE =
 export function describeRestore(summary: RestoreSummary, context: RestoreContext): RestoreOutcome {
   const { items, restored, unselected = 0 } = summary;
   const rest = counted(
-    [summary.older, 'not newer than the stored version'],
+    [summary.older, ALREADY_STORED],
     [summary.expired, 'expired'],
     [summary.skipped, 'left out, because they belong to other nodes'],
     [unselected, 'not selected'],
