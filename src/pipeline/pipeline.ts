@@ -86,6 +86,8 @@ export class Pipeline {
   readonly turns: FairQueue;
   /** In a cluster, `buildPipeline` replaces it with the stage that routes requests. */
   router: Router = LOCAL_ROUTER;
+  /** Whether the socket of one of this thread's links to its peers takes no more bytes. */
+  isLinkFull = (): boolean => false;
   readonly #executor: Executor;
   readonly #computed: ComputedWrites;
   readonly #batches: BatchApplier;

@@ -168,6 +168,7 @@ export function buildPipeline(deps: StagesDeps): Pipeline {
 function addReplication(pipeline: Pipeline, deps: StagesDeps, cluster: ClusterDeps): void {
   const { lane, timers, maxPipelinedBytes: maxHeldBytes } = deps;
   const stream = createDirectStream(deps, cluster);
+  pipeline.isLinkFull = () => stream.isLinkFull || cluster.forwarder.isLinkFull;
   const durableStream = pipeline.use(() => new DelegatedStream({ ...deps, ...cluster }));
   const shared = { ...deps, ...cluster, durableStream };
   const acks = pipeline.use(

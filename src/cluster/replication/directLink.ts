@@ -95,8 +95,12 @@ export class DirectLink {
     return this.#send !== undefined;
   }
 
+  get unsentBytes(): number {
+    return this.#link.unsentBytes ?? 0;
+  }
+
   get isSlow(): boolean {
-    return (this.#link.unsentBytes ?? 0) > UNSENT_FACTOR * this.#keptBytes;
+    return this.unsentBytes > UNSENT_FACTOR * this.#keptBytes;
   }
 
   /** The oldest turn that the peer has not answered completely. */

@@ -175,6 +175,11 @@ export class DirectStream implements WriteSink {
     return this.#turns;
   }
 
+  /** Whether a link holds bytes that its socket has not taken. */
+  get isLinkFull(): boolean {
+    return [...this.#links.values()].some(({ unsentBytes }) => unsentBytes > 0);
+  }
+
   /** Whether this stream alone can show that an owner has the writes so far. */
   reaches(id: string): boolean {
     const link = this.#links.get(id);

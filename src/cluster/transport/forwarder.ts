@@ -150,6 +150,11 @@ export class Forwarder {
     return true;
   }
 
+  /** Whether a link holds bytes that its socket has not taken. */
+  get isLinkFull(): boolean {
+    return [...this.#peers.values()].some(({ link }) => (link.unsentBytes ?? 0) > 0);
+  }
+
   /** Whether the link to a member has not failed. Opens the link if there is none. */
   canReach(member: Member): boolean {
     return !this.#peerFor(member).link.failed && !this.#deps.isUnreachable?.(member.id);

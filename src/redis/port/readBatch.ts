@@ -6,9 +6,11 @@
 import { IdleWatch } from '../../base/clock.js';
 import { coalesce, microtasks } from '../../base/coalesce.js';
 import type { Runtime } from '../../base/runtime.js';
+import type { Pipeline } from '../../pipeline/pipeline.js';
 import { copyShared } from '../../store/sharedMemoryCopy.js';
 import type { Engine } from '../engine/engine.js';
 import { BATCH_AT, REPLIES_AT, type Workspace } from '../engine/workspace.js';
+import { BulkReads } from './bulkReads.js';
 
 export interface BatchedConnection {
   /** Runs its input. With a `replyBuffer`, which is lent until then, `sendReplies` follows. */
@@ -25,13 +27,17 @@ const MAX_CONNECTIONS = 32;
 /** The buffer for the replies of each but the last. The core copies there faster than Node can. */
 const REPLY_BYTES = 4096;
 
-type Deps = Pick<Runtime, 'clock' | 'timers'>;
+interface Deps extends Pick<Runtime, 'clock' | 'timers'> {
+  readonly pipeline: Pick<Pipeline, 'isLinkFull'>;
+}
 
 const batches = new WeakMap<Engine, ReadBatch>();
 
 export class ReadBatch {
   /** The core's input, of which the copies take the last part. */
   readonly memory: Uint8Array;
+  /** The long reads, which are not batched. */
+  readonly bulk: BulkReads;
   readonly #workspace: Workspace;
   readonly #clock: Deps['clock'];
   readonly #idleWatch: IdleWatch;
@@ -51,8 +57,9 @@ export class ReadBatch {
     return batch;
   }
 
-  private constructor(workspace: Workspace, { clock, timers }: Deps) {
+  private constructor(workspace: Workspace, { clock, timers, pipeline }: Deps) {
     this.#clock = clock;
+    this.bulk = new BulkReads(timers, () => pipeline.isLinkFull());
     this.#idleWatch = new IdleWatch(clock);
     this.memory = workspace.input;
     this.#workspace = workspace;

@@ -29,6 +29,7 @@ import type { ProtocolConnection } from '../../server/ports/connectionSet.js';
 import type { ProtocolHost } from '../../server/ports/protocolServer.js';
 import { DirectSocket } from '../../sockets/directSocket.js';
 import { MODE, OUTCOME, READ_AT, W, type Workspace } from '../engine/workspace.js';
+import { type BulkReader, MIN_BULK_BYTES } from './bulkReads.js';
 import { matchesKillFilter } from './clientCommands.js';
 import { clientInfo } from './clientInfo.js';
 import { ClientState } from './clientState.js';
@@ -69,7 +70,7 @@ const MAX_RETRIES = 16;
 
 export class RespConnection
   extends ClientState
-  implements ConnectionState, SessionOwner, ProtocolConnection, BatchedConnection
+  implements ConnectionState, SessionOwner, ProtocolConnection, BatchedConnection, BulkReader
 {
   readonly session: RespSession;
   readonly replies: ReplyQueue;
@@ -100,6 +101,7 @@ export class RespConnection
   /** The last pass stopped for another reason than a lack of input. */
   #isStalled = false;
   #isPaused = false;
+  #awaitsTurn = false;
   /** All commands without a reply arrived in the latest read. */
   #isOneRead = false;
   #hasInputEnded = false;
@@ -203,7 +205,14 @@ export class RespConnection
     const copyAt = this.#input.unreadBytes === 0 ? reads.add(this, bytes, at, length) : 0;
     this.#input.push(copyAt === 0 ? bytes : reads.memory, copyAt || at, length);
     this.#readBytes = length;
+    if (length >= MIN_BULK_BYTES && this.host.hasPeers)
+      this.#awaitsTurn = reads.bulk.mustWait(this, length);
     if (copyAt === 0) this.runInput();
+  }
+
+  onTurn(): void {
+    this.#awaitsTurn = false;
+    this.#updatePause();
   }
 
   runInput(replyBuffer?: Uint8Array): void {
@@ -264,7 +273,7 @@ export class RespConnection
     // The time of the other connections in the batch must not make these commands count as slow.
     if (holdsReplies && !this.#isClosing) this.#recorder.onSent(this.replies.length);
     else this.sendReplies();
-    this.#setPaused(this.#isStalled && !this.#isClosing && this.#hasEnoughInput());
+    this.#updatePause();
     if (!this.#isClosing || !this.#hasReplied() || this.#holds > 0) return;
     this.socket.end();
     // The client may keep its side open, and must not count as a subscriber meanwhile.
@@ -294,7 +303,9 @@ export class RespConnection
     return this.#input.unreadBytes >= (readsOn ? maxPipelinedBytes : READ_AHEAD_BYTES);
   }
 
-  #setPaused(isPaused: boolean): void {
+  #updatePause(): void {
+    const isFull = this.#isStalled && this.#hasEnoughInput();
+    const isPaused = !this.#isClosing && (isFull || this.#awaitsTurn);
     if (isPaused === this.#isPaused) return;
     this.#isPaused = isPaused;
     if (isPaused) this.socket.pause();
