@@ -161,5 +161,4 @@ export * from "./exec/gauges";
 export { decidedDatabase, isHoldingUp, recoverLane, recoverOwnLane } from "./exec/laneRecovery";
 export { needsShrink, shrink } from "./exec/shrink";
 export { BATCH_SLOT_BYTES } from "./exec/slot";
-export * from "./exec/sortFeed";
 export * from "./exec/split";

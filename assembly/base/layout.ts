@@ -18,7 +18,6 @@
  *   watermarks 8 per key slot, if there are feeds: see `evictionWatermark.ts`
  *   digests    DIGEST_BYTES per leaf, if there are feeds: see `walk.ts`
  *   notices    a buffer per lane, if there are feeds: see `readNotices.ts`
- *   sort area  if there are feeds: see `sortFeed.ts`
  *   slot keys  4 per database and key slot, if they are counted: see `keyCounts.ts`
  *   due times  8 per range of the table, if there can be events: see `events.ts`
  *   workspaces one per lane, and the large staging area: see `redis/workspace.ts`

@@ -17,14 +17,12 @@ import { isStub, stubLength } from "../memory/stub";
 import { isOversized, isTree } from "../memory/treeNode";
 import { nowMs, readClearVersion, setClock } from "../memory/version";
 import {
-  RECORD_EDIT, RECORD_FILLER, RECORD_PART, RECORD_PUT, RECORD_REMOVE, recordBytes,
+  RECORD_EDIT, RECORD_FILLER, RECORD_ORIGIN, RECORD_PART, RECORD_PUT, RECORD_REMOVE, recordBytes,
   writeRecordHeader,
 } from "../table/feed";
 import { entryItem, find, foundEntry } from "../table/table";
 import { buildPart, describeTree, seriesOf } from "../commands/readPart";
 import { enter } from "./directCalls";
-
-const RECORD_ORIGIN: u32 = 28;
 
 /**
  * Writes the key's put, or a remove if it is absent. A stub gets a filler, whose value length is

@@ -17,7 +17,6 @@ import { ITEM_BYTES, type Policy } from '../config/config.js';
 import { ArenaQuotas } from './arenaQuotas.js';
 import { type Core, instantiateCore } from './core.js';
 import { type FeedConsumer, FeedReader } from './feedReader.js';
-import { FeedSorter } from './feedSorter.js';
 import {
   type ArenaGeometry,
   computeGeometry,
@@ -25,7 +24,6 @@ import {
   DIGEST_WORDS,
   EXPIRY_RANGES,
   type GeometryOptions,
-  SORT_AREA_BYTES,
   workspacesAt,
 } from './geometry.js';
 import { adviseHugePages, prefault } from './hugePages.js';
@@ -144,7 +142,7 @@ export class Arena {
     arena.headerWord('H_FEED_WINDOW_BYTES')[0] = geometry.feedWindowBytes;
     if (geometry.feedBytes > 0) placeEvictionWatermarks(arena);
     if (geometry.feedBytes > 0 && options.countsSlots)
-      arena.headerWord('H_SLOT_KEYS_AT')[0] = arena.#sortAreaAt + SORT_AREA_BYTES;
+      arena.headerWord('H_SLOT_KEYS_AT')[0] = core.functions.noticeBufferAt(geometry.lanes);
     if (options.hasEvents)
       arena.headerWord('H_DUE_FIELDS_AT')[0] = workspacesAt(geometry) - 2 * 8 * EXPIRY_RANGES;
     if (options.treeShape) writeTreeShape(arena, options.treeShape);
@@ -214,16 +212,6 @@ export class Arena {
     this.#checkFeeds();
     this.#checkLane(index);
     return new FeedReader(this.#core, this.handle.memory, index, consumer);
-  }
-
-  get #sortAreaAt(): number {
-    return this.#core.functions.noticeBufferAt(this.geometry.lanes) >>> 0;
-  }
-
-  /** Opens the sorter of the feeds. An arena may have one at a time, on any thread. */
-  openFeedSorter(): FeedSorter {
-    this.#checkFeeds();
-    return new FeedSorter(this.#core, this.handle.memory.buffer, this.#sortAreaAt);
   }
 
   /** Opens each lane's buffer of read notices, which fill while `peers` is published. */

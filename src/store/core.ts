@@ -124,17 +124,6 @@ export interface CoreFunctions {
   feedPeersTailAt(lane: number): number;
   feedAt(lane: number): number;
   feedBytes(): number;
-  /** See `assembly/exec/sortFeed.ts`. */
-  sortFeed(
-    area: number,
-    lane: number,
-    position: number,
-    head: number,
-    maxBytes: number,
-    skipped: number,
-    unsharded: number,
-    tombstoneExpiryMs: number,
-  ): number;
   /** For these five, see `assembly/table/waiters.ts`. */
   waitersAt(lane: number): number;
   takeTicket(nowMs: number): number;

@@ -59,9 +59,6 @@ export const EXPIRY_RANGES = 2 ** 15;
 /** The read notices of one lane; allocated only if feeds are enabled. */
 export const NOTICE_BUFFER_BYTES = 128 * KIB;
 
-/** See `assembly/exec/sortFeed.ts`. It has batches for 126 routes; a node of 16 needs 105. */
-export const SORT_AREA_BYTES = 2 * MIB;
-
 /** Every region of an arena is aligned to a cache line. */
 const CACHE_LINE_BYTES = 64;
 
@@ -152,7 +149,7 @@ function computeBufferSizes({ lanes, ...options }: GeometryOptions): BufferSizes
   const inboxBytes = alignUp(BATCH_BYTES + maxFrameBytesFor(maxStoredBytes) + INBOX_SLACK_BYTES);
   const outboxBytes = alignUp(BATCH_BYTES + maxStoredBytes + OUTBOX_SLACK_BYTES);
   const bufferBytes = lanes * (inboxBytes + outboxBytes + feedBytes);
-  const sharedPeerBytes = EVICTION_WATERMARK_BYTES + DIGESTS_BYTES + SORT_AREA_BYTES;
+  const sharedPeerBytes = EVICTION_WATERMARK_BYTES + DIGESTS_BYTES;
   const peerBytes = feedBytes > 0 ? sharedPeerBytes + lanes * NOTICE_BUFFER_BYTES : 0;
   const largeStagingBytes = largeStagingBytesFor(maxValueBytes);
   const engineBytes = STATIC_BYTES + lanes * WORKSPACE_BYTES + largeStagingBytes;

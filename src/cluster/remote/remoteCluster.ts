@@ -88,10 +88,9 @@ export class RemoteCluster {
   readonly #deps: RemoteClusterDeps;
   readonly #remoteView = new ClusterView();
   readonly #members = new Map<string, RemoteMember>();
-  readonly #routes = new OwnerRoutes({
-    view: this.#remoteView,
-    create: (ids) => ids.flatMap((id) => this.#members.get(id) ?? []),
-  });
+  readonly #routes = new OwnerRoutes(this.#remoteView, (ids) =>
+    ids.flatMap((id) => this.#members.get(id) ?? []),
+  );
   readonly #gaps: Gaps;
   readonly #backlog: Backlog;
   readonly #lastContact: RemoteContacts;

@@ -86,7 +86,7 @@ export class DirectStream implements WriteSink {
   constructor(deps: DirectStreamDeps) {
     const { view } = deps;
     this.#deps = deps;
-    this.#routes = new OwnerRoutes({ view, create: (ids) => this.#linksTo(ids) });
+    this.#routes = new OwnerRoutes(view, (ids) => this.#linksTo(ids));
     this.#poller = new ProgressPoller({ ...deps, poll: () => this.#releaseWaiters() });
     view.onTopology(() => this.#onTopology());
   }

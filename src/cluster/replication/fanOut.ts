@@ -6,8 +6,7 @@
  * Replication must never block writers: records are copied into the senders' frames and the feed is
  * released at once, however slow the peers are. A full sender drops its oldest frames. Writes
  * received from a peer are skipped, because the node that accepts a write replicates it to all
- * owners. Edits are read in the order in which they were made (`ticketOrder.ts`). The core sorts
- * the puts and removes between them into a batch for each set of owners (`sortFeed.ts`).
+ * owners. Edits are read in the order in which they were made (`ticketOrder.ts`).
  *
  * A round ends when everything published before its start has been read. A peer has acknowledged a
  * round once it has applied all records queued for it up to that point. Only one round per peer is
@@ -16,11 +15,9 @@
 
 import { databaseOf, isInMask } from '../../base/databases.js';
 import type { FeedReader } from '../../store/feedReader.js';
-import type { BatchSink, FeedSorter } from '../../store/feedSorter.js';
 import { hasReached } from '../shared/feedShares.js';
 import type { NodeContext } from './nodeContext.js';
 import { OwnerRoutes } from './ownerRoutes.js';
-import { TOMBSTONE_GRACE_MS } from './replicatedWrite.js';
 import type { Sender } from './sender.js';
 import { SentRecords } from './sentRecords.js';
 import { TicketOrder } from './ticketOrder.js';
@@ -34,8 +31,7 @@ export interface DurableProgress {
 export interface FanOutDeps extends Pick<NodeContext, 'clock' | 'view' | 'progress'> {
   /** Ordered by lane, then by arena. */
   readonly feeds: readonly FeedReader[];
-  /** One for each arena. */
-  readonly sorters: readonly FeedSorter[];
+  readonly arenas: number;
   /** The sender of each peer and its row in `progress`, by node id. */
   readonly peers: ReadonlyMap<string, { readonly sender: Sender; readonly row: number }>;
   /** Also receives each local write, but no clear. Absent without remote clusters. */
@@ -46,26 +42,9 @@ export interface FanOutDeps extends Pick<NodeContext, 'clock' | 'view' | 'progre
 /** Positions wrap at 2^32, so a lag must stay below 2^31. A feed's ring may take half of that. */
 const LAG_MAX_BYTES = 2 ** 30;
 
-/** The senders of the keys with the same owners. */
-class Route implements BatchSink {
-  readonly #senders: readonly Sender[];
-
-  constructor(senders: readonly Sender[]) {
-    this.#senders = senders;
-  }
-
-  put(feed: FeedReader, nowMs: number): void {
-    for (const sender of this.#senders) sender.put(feed, nowMs);
-  }
-
-  putBatch(requests: Uint8Array, count: number): void {
-    for (const sender of this.#senders) sender.putRequest(requests, count);
-  }
-}
-
 export class FanOut {
   readonly #deps: FanOutDeps;
-  readonly #routes: OwnerRoutes<Route>;
+  readonly #routes: OwnerRoutes<readonly Sender[]>;
   readonly #sent: SentRecords;
   /** The current round, and the position that each feed must reach to end it. */
   #round: { readonly number: number; readonly heads: readonly number[] } | undefined;
@@ -82,19 +61,12 @@ export class FanOut {
 
   constructor(deps: FanOutDeps) {
     this.#deps = deps;
-    const { feeds, sorters, view, peers } = deps;
+    const { feeds, arenas, view, peers } = deps;
     this.#sent = new SentRecords({ ...deps, isDurable: (feed) => this.#isDurable(feed) });
-    this.#routes = new OwnerRoutes({
-      view,
-      create: (ids) => new Route(ids.flatMap((id) => peers.get(id)?.sender ?? [])),
-      onSlots: (route, first, end) => {
-        for (const sorter of sorters) sorter.setRoute(route, first, end);
-      },
-    });
-    this.#orders = sorters.map((sorter, arena) => {
-      const ofArena = feeds.filter((_, feedIndex) => feedIndex % sorters.length === arena);
-      const sort = (feed: FeedReader, maxBytes: number): void => this.#sort(sorter, feed, maxBytes);
-      return new TicketOrder(ofArena, (feed) => this.#dispatch(feed), sort);
+    this.#routes = new OwnerRoutes(view, (ids) => ids.flatMap((id) => peers.get(id)?.sender ?? []));
+    this.#orders = Array.from({ length: arenas }, (_, arena) => {
+      const ofArena = feeds.filter((_, feedIndex) => feedIndex % arenas === arena);
+      return new TicketOrder(ofArena, (feed) => this.#dispatch(feed));
     });
   }
 
@@ -136,7 +108,6 @@ export class FanOut {
     const { view, progress } = this.#deps;
     if (view.topology?.cluster !== this.#cluster && progress.shares.isOpen) this.start();
     this.#routes.clear();
-    for (const sorter of this.#deps.sorters) sorter.clearRoutes();
     this.#awaited.clear();
   }
 
@@ -226,24 +197,13 @@ export class FanOut {
     }
   }
 
-  #sort(sorter: FeedSorter, feed: FeedReader, maxBytes: number): void {
-    const { view, remotes } = this.#deps;
-    // In these cases, `#dispatch` has to see every record.
-    if (remotes !== undefined || !this.#routes.areBySlot) return;
-    sorter.sort(feed, maxBytes, {
-      skipped: this.#deps.durable?.()?.databases ?? 0,
-      unsharded: view.unsharded,
-      tombstoneExpiryMs: this.#nowMs + TOMBSTONE_GRACE_MS,
-    });
-  }
-
   #dispatch(feed: FeedReader): void {
     const nowMs = this.#nowMs;
     if (feed.kind === 'clear') {
       for (const { sender } of this.#deps.peers.values()) sender.put(feed, nowMs);
       return;
     }
-    if (!this.#isDurable(feed)) this.#routes.of(feed).put(feed, nowMs);
+    if (!this.#isDurable(feed)) for (const sender of this.#routes.of(feed)) sender.put(feed, nowMs);
     this.#deps.remotes?.put(feed, nowMs);
   }
 

@@ -94,8 +94,7 @@ export class Replicator {
     this.#feeds = this.#openFeeds();
     this.#hints = deps.hintStore.hints;
     const peers = this.#peers;
-    const sorters = store.arenas.map((arena) => arena.openFeedSorter());
-    this.#fanOut = new FanOut({ ...deps, feeds: this.#feeds, sorters, peers });
+    this.#fanOut = new FanOut({ ...deps, feeds: this.#feeds, arenas: store.arenas.length, peers });
     const parts = { hints: this.#hints, peers, fanOut: this.#fanOut };
     this.failover = new ReplicationFailover({ ...deps, ...parts });
     view.onLiveness(() => this.#endSleep());

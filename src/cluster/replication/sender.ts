@@ -21,8 +21,7 @@ import { FrameWriter } from '../../protocol/frameWriter.js';
 import { RequestReader } from '../../protocol/requestReader.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { FIRST_ERROR, STATUS } from '../../protocol/status.js';
-import { FLAG_EDIT_RECORD, ID_AT, SIZE_AT } from '../../protocol/wire.js';
-import { copyShared } from '../../store/sharedMemoryCopy.js';
+import { FLAG_EDIT_RECORD, ID_AT } from '../../protocol/wire.js';
 import { allocateFrame, FRAME_BYTES, freeFrame, withPrefix } from './frameBuffers.js';
 import { Outbox, type OutboxLimits } from './outbox.js';
 import { isRefusal, type RefusalDeps, removalsFor } from './refusedWrites.js';
@@ -189,19 +188,16 @@ export class Sender {
     this.#prepareFrame(record.keyLength + record.valueLength);
     if (record.kind === 'edit') this.sentEdits++;
     encodeReplicatedWrite(this.#open, this.#idOf(this.#outbox.end), record, nowMs);
-    this.#afterAppend(1);
+    this.#afterAppend();
   }
 
-  /** Queues a write that is already encoded as a request, or `count` of them in one frame. */
-  putRequest(requests: Uint8Array, count = 1): void {
-    this.#prepareFrame(requests.length);
-    const id = this.#idOf(this.#outbox.end);
-    let at = this.#open.extend(requests.length);
-    const { bytes, view } = this.#open;
-    copyShared(bytes, at, requests);
-    for (let n = 0; n < count; n++, at += view.getUint32(at + SIZE_AT, true))
-      view.setUint32(at + ID_AT, id, true);
-    this.#afterAppend(count);
+  /** Queues a write that is already encoded as a request. */
+  putRequest(request: Uint8Array): void {
+    this.#prepareFrame(request.length);
+    const at = this.#open.at;
+    this.#open.data(request);
+    this.#open.view.setUint32(at + ID_AT, this.#idOf(this.#outbox.end), true);
+    this.#afterAppend();
   }
 
   /**
@@ -231,9 +227,9 @@ export class Sender {
     return frame;
   }
 
-  #afterAppend(count: number): void {
+  #afterAppend(): void {
     if (this.#openCount === 0) this.#openTopologyVersion = this.#deps.topologyVersion?.() ?? 0;
-    this.#openCount += count;
+    this.#openCount++;
     if (this.#open.at >= FRAME_BYTES) this.#closeFrame();
   }
 

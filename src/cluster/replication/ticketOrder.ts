@@ -25,24 +25,16 @@ interface Cursor {
   markedHead: number | undefined;
 }
 
-/** May handle the next records of a feed up to any edit, and move the feed past them. */
-type TakeBatches = (feed: FeedReader, maxBytes: number) => void;
-
 export class TicketOrder {
   /** Whether the last `read` left edits unread because a thread is in the middle of a write. */
   isBlocked = false;
   readonly #cursors: readonly Cursor[];
   readonly #visit: (feed: FeedReader) => void;
-  readonly #takeBatches: TakeBatches;
   /** The last reading of the counter. It is kept until its edits are read, so that none starves. */
   #endTicket = 0;
 
-  /** `visit` gets each record of a local write that `takeBatches` has left. */
-  constructor(
-    feeds: readonly FeedReader[],
-    visit: (feed: FeedReader) => void,
-    takeBatches: TakeBatches,
-  ) {
+  /** `visit` gets each record of a local write. */
+  constructor(feeds: readonly FeedReader[], visit: (feed: FeedReader) => void) {
     this.#cursors = feeds.map((feed) => ({
       feed,
       readBytes: 0,
@@ -50,7 +42,6 @@ export class TicketOrder {
       markedHead: undefined,
     }));
     this.#visit = visit;
-    this.#takeBatches = takeBatches;
   }
 
   /** Reads the published records without releasing them. Returns true if a backlog remains. */
@@ -106,12 +97,7 @@ export class TicketOrder {
   #readToEdit(cursor: Cursor): void {
     const { feed } = cursor;
     cursor.ticket = NO_TICKET;
-    while (!isOverBudget(cursor)) {
-      const { position } = feed;
-      this.#takeBatches(feed, READ_MAX_BYTES - cursor.readBytes);
-      cursor.readBytes += (feed.position - position) >>> 0;
-      if (feed.position !== position) continue;
-      if (!feed.next()) return;
+    while (!isOverBudget(cursor) && feed.next()) {
       if (feed.kind === 'edit' && !feed.fromPeer) {
         cursor.ticket = feed.ticket();
         feed.unread();

@@ -68,7 +68,7 @@ export class Pair {
     this.view = viewOf('a', ids, replicas);
     this.fanOut = new FanOut({
       feeds: this.feeds,
-      sorters: this.node.store.arenas.map((arena) => arena.openFeedSorter()),
+      arenas: this.node.store.arenas.length,
       view: this.view,
       progress: this.progress,
       clock: { nowMs: () => this.node.nowMs, monotonicMs: () => this.nowMs },
