@@ -523,8 +523,8 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
   'partial-fan-out': {
     scenario: 'replication',
     file: 'src/cluster/replication/fanOut.js',
-    find: 'new Route(ids.flatMap(',
-    replace: 'new Route(ids.slice(0, 2).flatMap(',
+    find: '(ids) => ids.flatMap(',
+    replace: '(ids) => ids.slice(0, 2).flatMap(',
     description: 'a write is not replicated to all owners',
   },
   'token-ignored': {
