@@ -19,15 +19,14 @@ export interface OutboxLimits {
   readonly capacity: number;
 }
 
-export class Outbox {
+export class Outbox<T extends { readonly bytes: Uint8Array }> {
   readonly #limits: OutboxLimits;
   /** The records from `base` on. */
-  readonly #records = new Fifo<Uint8Array>();
+  readonly #records = new Fifo<T>();
   #base = 1;
   #sent = 1;
   #inFlightBytes = 0;
   #queuedBytes = 0;
-  #overflow: Uint8Array[] = [];
 
   constructor(limits: OutboxLimits) {
     this.#limits = limits;
@@ -51,29 +50,18 @@ export class Outbox {
     return this.#queuedBytes;
   }
 
-  /** Queues a record and returns its position. The caller must not modify it afterwards. */
-  add(record: Uint8Array): number {
-    const position = this.end;
+  /** Queues a record at `end`, and returns the records that were dropped to make room for it. */
+  add(record: T): T[] {
     this.#records.push(record);
-    this.#queuedBytes += record.length;
-    while (this.#queuedBytes > this.#limits.capacity && this.lag > 1) this.#dropOldest();
-    return position;
-  }
-
-  #dropOldest(): void {
-    this.#overflow.push(this.at(this.#base));
-    this.#freeUpTo(this.#base + 1);
-  }
-
-  dropAll(): void {
-    while (this.lag > 0) this.#dropOldest();
-  }
-
-  /** Returns the records dropped since the last call. */
-  takeDropped(): Uint8Array[] {
-    const dropped = this.#overflow;
-    if (dropped.length > 0) this.#overflow = [];
+    this.#queuedBytes += record.bytes.length;
+    const dropped: T[] = [];
+    while (this.#queuedBytes > this.#limits.capacity && this.lag > 1) dropped.push(this.shift());
     return dropped;
+  }
+
+  /** Removes and returns all records. */
+  dropAll(): T[] {
+    return Array.from({ length: this.lag }, () => this.shift());
   }
 
   /** The position of the oldest queued record. */
@@ -81,30 +69,33 @@ export class Outbox {
     return this.#base;
   }
 
-  at(position: number): Uint8Array {
-    invariant(position >= this.#base && position < this.end, 'only a queued record is read');
-    return this.#records.at(position - this.#base) as Uint8Array;
+  /** Returns undefined unless a record is queued at this position. */
+  at(position: number): T | undefined {
+    return this.#records.at(position - this.#base);
   }
 
-  /** Frees all records below `position`. */
-  #freeUpTo(position: number): void {
-    for (; this.#base < position; this.#base++) {
-      const { length } = this.at(this.#base);
-      this.#queuedBytes -= length;
-      if (this.#base < this.#sent) this.#inFlightBytes -= length;
-      this.#records.shift();
-    }
-    this.#sent = Math.max(this.#sent, position);
+  /** Iterates from the oldest record on. */
+  [Symbol.iterator](): Iterator<T> {
+    return this.#records[Symbol.iterator]();
+  }
+
+  /**
+   * Removes and returns the oldest record. The peer may have applied one that counts as unsent: it
+   * was sent before a `rewind`, and has not been taken again because the window has shrunk.
+   */
+  shift(): T {
+    invariant(this.lag > 0, 'only a queued record is removed');
+    const record = this.#records.shift() as T;
+    this.#queuedBytes -= record.bytes.length;
+    if (this.#base < this.#sent) this.#inFlightBytes -= record.bytes.length;
+    this.#base++;
+    this.#sent = Math.max(this.#sent, this.#base);
     invariant(this.lag > 0 || this.#queuedBytes === 0, 'an empty outbox counts no bytes');
     invariant(
       this.#sent > this.#base || this.#inFlightBytes === 0,
       'only records in flight use the window',
     );
-  }
-
-  /** Frees all records without reporting them as dropped. */
-  discard(): void {
-    this.#freeUpTo(this.end);
+    return record;
   }
 
   /**
@@ -112,19 +103,12 @@ export class Outbox {
    * full. A record that is larger than the window is sent on its own.
    */
   take(): number | undefined {
-    if (this.#sent === this.end) return undefined;
-    const bytes = this.#inFlightBytes + this.at(this.#sent).length;
+    const record = this.at(this.#sent);
+    if (record === undefined) return undefined;
+    const bytes = this.#inFlightBytes + record.bytes.length;
     if (this.#inFlightBytes > 0 && bytes > this.#limits.window) return undefined;
     this.#inFlightBytes = bytes;
     return this.#sent++;
-  }
-
-  /**
-   * Records that the peer has applied everything below `position`. That may include records which
-   * were sent before a `rewind`, and have not been taken again because the window has shrunk.
-   */
-  acknowledge(position: number): void {
-    if (position > this.#base && position <= this.end) this.#freeUpTo(position);
   }
 
   /** Marks all unacknowledged records as unsent, after a reconnect. */

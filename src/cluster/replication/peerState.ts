@@ -131,7 +131,9 @@ export class PeerState extends MemberStream {
   protected onResponses(responses: ResponseReader, nowMs: number): void {
     const { progress } = this.#deps;
     const { needsTicks } = this.sender;
-    progress.wakeups.batchAcks(() => this.sender.receiveAll(responses, nowMs));
+    progress.wakeups.batchAcks(() => {
+      while (responses.next()) this.sender.receive(responses, nowMs);
+    });
     if (!needsTicks && this.sender.needsTicks) progress.wakeups.requestTick();
   }
 

@@ -86,6 +86,7 @@ interface AckWaiter {
 }
 
 interface FrameState {
+  readonly bytes: Uint8Array;
   readonly count: number;
   /** The topology version when the frame was opened. Ownership may have changed since. */
   readonly topologyVersion: number;
@@ -111,13 +112,12 @@ export class Sender {
   readonly #firstId: number;
   /** Created for the first BEHIND. */
   #fallback: { readonly sender: Sender; readonly values: WholeValues } | undefined;
-  readonly #outbox: Outbox;
+  readonly #outbox: Outbox<FrameState>;
   /** Small writes collect here, and are copied when their frame is closed. */
   readonly #batch = new FrameWriter(2 * FRAME_BYTES + MAX_WRITE_OVERHEAD_BYTES);
   #open = this.#batch;
   #openCount = 0;
   #openTopologyVersion = 0;
-  readonly #frames = new Map<number, FrameState>();
   /** Retry times by frame position. */
   readonly #retryAtMs = new Map<number, number>();
   #waiters: AckWaiter[] = [];
@@ -170,7 +170,7 @@ export class Sender {
   /** Number of unacknowledged writes. */
   get lag(): number {
     let lag = this.#openCount;
-    for (const { count } of this.#frames.values()) lag += count;
+    for (const { count } of this.#outbox) lag += count;
     return lag;
   }
 
@@ -235,12 +235,10 @@ export class Sender {
 
   #closeFrame(): void {
     if (this.#openCount === 0) return;
-    const frame = this.#outbox.add(this.#takeOpenFrame());
-    const count = this.#openCount;
-    const topologyVersion = this.#openTopologyVersion;
-    this.#frames.set(frame, {
-      count,
-      topologyVersion,
+    const dropped = this.#outbox.add({
+      bytes: this.#takeOpenFrame(),
+      count: this.#openCount,
+      topologyVersion: this.#openTopologyVersion,
       pendingResponses: 0,
       retryDelayMs: 0,
       minFutureVersion: ABOVE_ALL_VERSIONS,
@@ -249,20 +247,21 @@ export class Sender {
       isDone: false,
     });
     this.#openCount = 0;
-    this.#reportDropped();
+    if (dropped.length > 0) this.#deps.onDropped(this.#forget(dropped));
   }
 
-  #reportDropped(): void {
-    const dropped = this.#outbox.takeDropped();
-    if (dropped.length === 0) return;
+  /** Cancels the retries and callbacks of frames that were dropped, and returns their bytes. */
+  #forget(dropped: readonly FrameState[]): Uint8Array[] {
     const { base } = this.#outbox;
-    for (let frame = base - dropped.length; frame < base; frame++) {
-      this.#frames.delete(frame);
-      this.#retryAtMs.delete(frame);
-    }
-    const kept = this.#waiters.findIndex(({ frame }) => frame >= base);
-    this.#waiters.splice(0, kept < 0 ? this.#waiters.length : kept);
-    this.#deps.onDropped(dropped);
+    for (let frame = base - dropped.length; frame < base; frame++) this.#retryAtMs.delete(frame);
+    this.#takeWaiters();
+    return dropped.map(({ bytes }) => bytes);
+  }
+
+  /** Removes and returns the waiters whose frames have left the outbox. */
+  #takeWaiters(): AckWaiter[] {
+    const open = this.#waiters.findIndex(({ frame }) => frame >= this.#outbox.base);
+    return this.#waiters.splice(0, open < 0 ? this.#waiters.length : open);
   }
 
   /**
@@ -296,7 +295,7 @@ export class Sender {
     // The edits that still need a whole value will get BEHIND again.
     this.#discardWholeValues();
     this.#fallback?.sender.connect(send, maxFrameBytes);
-    for (const state of this.#frames.values()) state.pendingResponses = 0;
+    for (const state of this.#outbox) state.pendingResponses = 0;
     this.#retryAtMs.clear();
     this.#outbox.rewind();
     this.flush();
@@ -309,10 +308,15 @@ export class Sender {
 
   /** Drops all queued and in-flight frames and passes them to `onDropped`. */
   dropAll(): void {
+    const dropped = this.discard();
+    if (dropped.length > 0) this.#deps.onDropped(dropped);
+  }
+
+  /** Like `dropAll`, but returns the frames instead of passing them to `onDropped`. */
+  discard(): Uint8Array[] {
     this.#closeFrame();
     this.#discardWholeValues();
-    this.#outbox.dropAll();
-    this.#reportDropped();
+    return this.#forget(this.#outbox.dropAll());
   }
 
   /**
@@ -332,10 +336,10 @@ export class Sender {
   }
 
   #transmit(frame: number, send: (frame: Uint8Array) => void): void {
-    const state = this.#frames.get(frame);
+    const state = this.#outbox.at(frame);
     if (state === undefined || state.isDone) return;
     invariant(state.pendingResponses === 0, 'a frame is not resent while it is in flight');
-    const bytes = this.#outbox.at(frame);
+    const { bytes } = state;
     const fence = this.#deps.fence?.(this.#idOf(frame), state.topologyVersion);
     if (bytes.length + (fence?.bytes.length ?? 0) > this.#maxFrameBytes) {
       // The peer would close the connection on every attempt.
@@ -356,16 +360,6 @@ export class Sender {
   #removeReplacedValues(frame: Uint8Array, status: number): void {
     const isCopy = this.#firstId === WHOLE_VALUE_ID;
     for (const removal of removalsFor(this.#deps, frame, status, isCopy)) this.putRequest(removal);
-  }
-
-  /** Discards all unacknowledged frames without passing them to `onDropped`. */
-  discard(): void {
-    this.#closeFrame();
-    this.#discardWholeValues();
-    this.#outbox.discard();
-    this.#frames.clear();
-    this.#retryAtMs.clear();
-    this.#waiters = [];
   }
 
   #updateAges(nowMs: number): void {
@@ -391,29 +385,11 @@ export class Sender {
     }
   }
 
-  /** Handles the remaining responses of a message. */
-  receiveAll(responses: ResponseReader, nowMs: number): void {
-    let id = -1;
-    let state: FrameState | undefined;
-    while (responses.next()) {
-      if (responses.id !== id) {
-        id = responses.id;
-        state = id < WHOLE_VALUE_ID ? this.#frames.get(this.#frameOf(id)) : undefined;
-      }
-      // Nearly every response is a success that does not complete its frame.
-      if (responses.status === STATUS.OK && state !== undefined && state.pendingResponses > 1)
-        state.pendingResponses--;
-      else {
-        this.receive(responses, nowMs);
-        id = -1;
-      }
-    }
-  }
-
   /** Handles the response that `response` is at. */
   receive(response: ResponseReader, nowMs: number): void {
     const { id, status } = response;
-    const version = response.version();
+    // A success needs no version, and reading one would allocate.
+    const version = status === STATUS.OK ? undefined : response.version();
     if (id >= WHOLE_VALUE_ID) this.#fallback?.sender.onResponse(id, status, nowMs, version);
     else if (status !== STATUS.BEHIND) this.onResponse(id, status, nowMs, version);
     else this.#onBehind(id, response.body(), version ?? 0n, nowMs);
@@ -421,7 +397,7 @@ export class Sender {
 
   /** The edit's response is counted only when its whole value has been applied. */
   #onBehind(id: number, key: Uint8Array, version: bigint, nowMs: number): void {
-    if (!this.#frames.get(this.#frameOf(id))?.pendingResponses) return;
+    if (!this.#outbox.at(this.#frameOf(id))?.pendingResponses) return;
     this.#fallback ??= this.#createFallback();
     this.#fallback.values.replace(key, version, () => this.onResponse(id, STATUS.OK, nowMs));
   }
@@ -431,7 +407,7 @@ export class Sender {
     const limits = { window: Number.POSITIVE_INFINITY, capacity: Number.POSITIVE_INFINITY };
     // A value is fenced like the oldest write that it can stand for.
     const topologyVersion = (): number =>
-      this.#frames.get(this.#outbox.base)?.topologyVersion ?? deps.topologyVersion?.() ?? 0;
+      this.#outbox.at(this.#outbox.base)?.topologyVersion ?? deps.topologyVersion?.() ?? 0;
     const sender = new Sender({ ...deps, limits, topologyVersion }, WHOLE_VALUE_ID);
     if (this.#send !== undefined) sender.connect(this.#send, this.#maxFrameBytes);
     const values = new WholeValues({
@@ -442,9 +418,7 @@ export class Sender {
         for (const reader = new RequestReader(request); reader.next(); )
           sender.putRequest(request.subarray(reader.at, reader.end));
         sender.#closeFrame();
-        const states = [...sender.#frames].flatMap(([frame, state]) =>
-          frame < first ? [] : state,
-        );
+        const states = [...sender.#outbox].slice(first - sender.#outbox.base);
         sender.whenApplied(() => done(Math.max(...states.map(({ status }) => status))));
         sender.flush();
       },
@@ -455,9 +429,8 @@ export class Sender {
 
   #editsInFlight(key: Uint8Array): Uint8Array[] {
     const edits: Uint8Array[] = [];
-    for (const [frame, { pendingResponses }] of this.#frames) {
+    for (const { bytes, pendingResponses } of this.#outbox) {
       if (pendingResponses === 0) continue;
-      const bytes = this.#outbox.at(frame);
       for (const request = new RequestReader(bytes); request.next(); )
         if (request.flags & FLAG_EDIT_RECORD && Buffer.compare(request.key(), key) === 0)
           edits.push(bytes.subarray(request.at, request.end));
@@ -473,7 +446,7 @@ export class Sender {
   /** Counts one response. With FUTURE_TIMESTAMP, `version` is the lowest rejected version. */
   onResponse(id: number, status: number, nowMs: number, version = 0n): void {
     const frame = this.#frameOf(id);
-    const state = this.#frames.get(frame);
+    const state = this.#outbox.at(frame);
     if (state === undefined || state.pendingResponses === 0) return;
     invariant(!state.isDone, 'a complete frame awaits no response');
     if (status === STATUS.VERSION_MISMATCH) {
@@ -495,9 +468,9 @@ export class Sender {
     else {
       // Hand the frame over as hints so that it does not block later frames.
       if (state.minFutureVersion < ABOVE_ALL_VERSIONS)
-        this.#deps.onFutureTimestamp(this.#outbox.at(frame), state.minFutureVersion);
+        this.#deps.onFutureTimestamp(state.bytes, state.minFutureVersion);
       state.isDone = true;
-      if (state.hasRefusal) this.#removeReplacedValues(this.#outbox.at(frame), state.status);
+      if (state.hasRefusal) this.#removeReplacedValues(state.bytes, state.status);
       this.#acknowledge();
     }
   }
@@ -509,17 +482,11 @@ export class Sender {
   }
 
   #acknowledge(): void {
-    let { base } = this.#outbox;
-    for (; this.#frames.get(base)?.isDone === true; base++) {
-      this.#frames.delete(base);
-      freeFrame(this.#outbox.at(base));
-    }
-    if (base === this.#outbox.base) return;
-    this.#outbox.acknowledge(base);
-    invariant(this.#frames.size === this.#outbox.lag, 'every queued frame has a state');
-    const open = this.#waiters.findIndex(({ frame }) => frame >= base);
-    const reached = this.#waiters.splice(0, open < 0 ? this.#waiters.length : open);
-    for (const { done } of reached) done();
+    const outbox = this.#outbox;
+    const { base } = outbox;
+    while (outbox.at(outbox.base)?.isDone === true) freeFrame(outbox.shift().bytes);
+    if (outbox.base === base) return;
+    for (const { done } of this.#takeWaiters()) done();
     this.flush();
   }
 }

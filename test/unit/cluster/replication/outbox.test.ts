@@ -3,12 +3,13 @@ import { describe, expect, test } from 'vitest';
 import { seededRandom } from '../../../../src/base/random.js';
 import { Outbox } from '../../../../src/cluster/replication/outbox.js';
 
-type Sent = [position: number, record: Uint8Array];
+type Queued = { readonly bytes: Uint8Array };
+type Sent = [position: number, record: Queued | undefined];
 
-const record = (n: number, length = 10): Uint8Array => new Uint8Array(length).fill(n);
+const record = (n: number, length = 10): Queued => ({ bytes: new Uint8Array(length).fill(n) });
 
 /** Takes all records that the window allows. */
-function takeAll(outbox: Outbox): Sent[] {
+function takeAll(outbox: Outbox<Queued>): Sent[] {
   const sent: Sent[] = [];
   for (let at = outbox.take(); at !== undefined; at = outbox.take()) sent.push([at, outbox.at(at)]);
   return sent;
@@ -18,45 +19,46 @@ const numbered = (...positions: number[]): Sent[] => positions.map((n) => [n, re
 
 describe('Outbox', () => {
   test('sends at most one window until the peer acknowledges', () => {
-    const outbox = new Outbox({ window: 25, capacity: 1000 });
-    for (let n = 1; n <= 5; n++) expect(outbox.add(record(n))).toBe(n);
+    const outbox = new Outbox<Queued>({ window: 25, capacity: 1000 });
+    for (let n = 1; n <= 5; n++) expect(outbox.add(record(n))).toEqual([]);
     expect(takeAll(outbox)).toEqual(numbered(1, 2));
     expect(outbox.take()).toBeUndefined();
-    outbox.acknowledge(3);
+    expect([outbox.shift(), outbox.shift()]).toEqual([record(1), record(2)]);
     expect(takeAll(outbox)).toEqual(numbered(3, 4));
     expect([outbox.lag, outbox.bytes, outbox.end]).toEqual([3, 30, 6]);
   });
 
   test('sends a record larger than the window on its own', () => {
-    const outbox = new Outbox({ window: 25, capacity: 1000 });
+    const outbox = new Outbox<Queued>({ window: 25, capacity: 1000 });
     outbox.add(record(1, 90));
     outbox.add(record(2));
     expect(takeAll(outbox)).toEqual([[1, record(1, 90)]]);
-    outbox.acknowledge(2);
+    outbox.shift();
     expect(outbox.take()).toBe(2);
   });
 
   test('resends unacknowledged records and returns dropped ones', () => {
-    const outbox = new Outbox({ window: 100, capacity: 35 });
+    const outbox = new Outbox<Queued>({ window: 100, capacity: 35 });
     for (let n = 1; n <= 3; n++) outbox.add(record(n));
     takeAll(outbox);
-    outbox.acknowledge(2);
+    outbox.shift();
     outbox.rewind();
     expect(takeAll(outbox)).toEqual(numbered(2, 3));
-    for (let n = 4; n <= 8; n++) outbox.add(record(n));
-    expect(outbox.takeDropped()).toEqual([2, 3, 4, 5].map((n) => record(n)));
+    const dropped = [4, 5, 6, 7, 8].flatMap((n) => outbox.add(record(n)));
+    expect(dropped).toEqual([2, 3, 4, 5].map((n) => record(n)));
     expect(outbox.bytes).toBe(30);
     outbox.rewind();
     expect(outbox.take()).toBe(6);
-    outbox.acknowledge(100);
-    expect(outbox.lag).toBe(3);
+    expect([outbox.at(5), outbox.at(9)]).toEqual([undefined, undefined]);
+    expect(outbox.dropAll()).toEqual([6, 7, 8].map((n) => record(n)));
+    expect([outbox.lag, outbox.bytes, outbox.end]).toEqual([0, 0, 9]);
   });
 });
 
 /** Returns the records applied over a link that loses, duplicates and delays them. */
 function delivered(seed: number, count: number): number[] {
   const random = seededRandom(seed);
-  const outbox = new Outbox({ window: 60, capacity: 1e9 });
+  const outbox = new Outbox<Queued>({ window: 60, capacity: 1e9 });
   const applied: number[] = [];
   let link: Sent[] = [];
   for (let n = 0; applied.length < count; ) {
@@ -72,8 +74,8 @@ function delivered(seed: number, count: number): number[] {
     const some = link[at];
     if (some === undefined) continue;
     if (random.below(3) > 0) link.splice(at, 1);
-    if (some[0] === applied.length + 1) applied.push(some[1][0] as number);
-    if (random.below(2) > 0) outbox.acknowledge(applied.length + 1);
+    if (some[0] === applied.length + 1) applied.push(some[1]?.bytes[0] as number);
+    if (random.below(2) > 0) while (outbox.base <= applied.length) outbox.shift();
   }
   return applied;
 }
