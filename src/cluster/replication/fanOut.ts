@@ -43,9 +43,9 @@ export interface FanOutDeps extends Pick<NodeContext, 'clock' | 'view' | 'progre
 const LAG_MAX_BYTES = 2 ** 30;
 
 export class FanOut {
+  readonly sent: SentRecords;
   readonly #deps: FanOutDeps;
   readonly #routes: OwnerRoutes<readonly Sender[]>;
-  readonly #sent: SentRecords;
   /** The current round, and the position that each feed must reach to end it. */
   #round: { readonly number: number; readonly heads: readonly number[] } | undefined;
   #completedRound = 0;
@@ -62,7 +62,7 @@ export class FanOut {
   constructor(deps: FanOutDeps) {
     this.#deps = deps;
     const { feeds, arenas, view, peers } = deps;
-    this.#sent = new SentRecords({ ...deps, isDurable: (feed) => this.#isDurable(feed) });
+    this.sent = new SentRecords({ ...deps, isDurable: (feed) => this.#isDurable(feed) });
     this.#routes = new OwnerRoutes(view, (ids) => ids.flatMap((id) => peers.get(id)?.sender ?? []));
     this.#orders = Array.from({ length: arenas }, (_, arena) => {
       const ofArena = feeds.filter((_, feedIndex) => feedIndex % arenas === arena);
@@ -94,15 +94,6 @@ export class FanOut {
     progress.wakeups.changed.notify();
   }
 
-  /** See `SentRecords`, like the next one. */
-  get hasLeftRecords(): boolean {
-    return this.#sent.hasLeftRecords;
-  }
-
-  get isStalled(): boolean {
-    return this.#sent.isStalled;
-  }
-
   /** Must be called when the topology or the set of senders changes. */
   invalidateRoutes(): void {
     const { view, progress } = this.#deps;
@@ -123,8 +114,8 @@ export class FanOut {
       number: this.#deps.progress.beginRound(),
       heads: feeds.map(({ head }) => head),
     };
-    this.#sent.skipConfirmed();
-    const mustRead = isUrgent || this.#sent.needsReading;
+    this.sent.skipConfirmed();
+    const mustRead = isUrgent || this.sent.needsReading;
     const more = mustRead && this.#read();
     this.#release();
     const { number, heads } = this.#round;
@@ -182,7 +173,7 @@ export class FanOut {
 
   #read(): boolean {
     this.#nowMs = this.#deps.clock.nowMs();
-    this.#sent.onRead();
+    this.sent.onRead();
     let more = false;
     for (const order of this.#orders) if (order.read()) more = true;
     return more;

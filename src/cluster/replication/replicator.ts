@@ -238,7 +238,7 @@ export class Replicator {
   #tick(isUrgent = false): void {
     if (this.#stopped || !this.#publishing) return;
     const hasWrites = this.#hasUnread();
-    const hadLeftRecords = this.#fanOut.hasLeftRecords;
+    const hadLeftRecords = this.#fanOut.sent.hasLeftRecords;
     if (!this.#isAsleep || hasWrites) this.#pump(isUrgent);
     // A cut shows the log that the positions are exact, also after a change without a record.
     else this.#deps.durable()?.pump();
@@ -279,7 +279,7 @@ export class Replicator {
     progress.wakeups.sleepFlag.clear();
     this.#isAsleep = false;
     if (hadLeftRecords || isUrgent || this.#isWaiting()) this.#schedule(MIN_TICK_MS);
-    else if (this.#fanOut.isStalled || (durable !== undefined && isActive))
+    else if (this.#fanOut.sent.isStalled || (durable !== undefined && isActive))
       this.#schedule(MAX_TICK_MS);
     else {
       this.#isAsleep = progress.wakeups.sleepFlag.trySleep(this.#hasWork);
@@ -289,7 +289,7 @@ export class Replicator {
 
   /** Remote clusters get no write from the thread that made it, and durable databases not each. */
   readonly #hasWork = (): boolean =>
-    this.#fanOut.hasLeftRecords ||
+    this.#fanOut.sent.hasLeftRecords ||
     ((this.#deps.durable() ?? this.#deps.remotes) !== undefined && this.#hasUnread());
 
   readonly #hasUnread = (): boolean => this.#feeds.some(({ position, head }) => position !== head);
@@ -316,7 +316,7 @@ export class Replicator {
   /** After a wake-up, goes back to sleep and leaves the timer alone, unless a tick is needed. */
   #resumeSleep(): boolean {
     if (!this.#isAsleep || this.#deps.durable() !== undefined) return false;
-    if (this.#hasBacklog() || this.#isWaiting() || this.#fanOut.isStalled) return false;
+    if (this.#hasBacklog() || this.#isWaiting() || this.#fanOut.sent.isStalled) return false;
     return this.#deps.progress.wakeups.sleepFlag.trySleep(this.#hasWork);
   }
 
@@ -341,7 +341,7 @@ export class Replicator {
       const isForAll = progress.wakeups.takeFanOutRequest();
       const needsTick = progress.wakeups.takeTickRequest();
       const isForRelease = progress.wakeups.takeReleaseRequest();
-      const hadLeftRecords = this.#fanOut.hasLeftRecords;
+      const hadLeftRecords = this.#fanOut.sent.hasLeftRecords;
       if (isForAll) this.#deps.durable()?.hurry();
       if (isForAll || isForRelease) this.#pump(isForAll);
       else this.#deps.durable()?.pump();
