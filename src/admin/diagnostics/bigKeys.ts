@@ -8,7 +8,7 @@ import type { Runtime } from '../../base/runtime.js';
 import { setLatest } from '../../base/setLatest.js';
 import { sleep } from '../../base/timers.js';
 import { sampledKey } from '../../pipeline/monitoring/sampledKey.js';
-import { type SendRequest, visitEntries } from '../../pipeline/scan.js';
+import { entriesOf, type SendRequest } from '../../pipeline/scan.js';
 import { FLAG_PEEK, FLAG_WITH_META } from '../../protocol/wire.js';
 import { scanLocally } from './localScan.js';
 
@@ -86,10 +86,10 @@ export class BigKeys {
       const page = await scanLocally(send, { flags, cursor, limit: PAGE_KEYS });
       if (page === undefined) throw new Error('the store rejected the scan for big keys');
       const minBytes = keys[LISTED_KEYS - 1]?.bytes ?? -1;
-      visitEntries(page, (body, start, end, _low, _high, bytes) => {
+      for (const { key, detail: bytes } of entriesOf(page.body)) {
         sampled++;
-        if (bytes > minBytes) keys.push({ key: sampledKey(body, start, end), bytes });
-      });
+        if (bytes > minBytes) keys.push({ key: sampledKey(key, 0, key.length), bytes });
+      }
       keys = keys.sort((a, b) => b.bytes - a.bytes).slice(0, LISTED_KEYS);
       cursor = page.cursor;
       if (cursor === 0n || clock.monotonicMs() >= deadlineMs) break;

@@ -10,6 +10,7 @@ import { ConditionalTimer } from '../../base/conditionalTimer.js';
 import { pause, runTask, type Task } from '../../base/task.js';
 import { entriesOf, readScanPage } from '../../pipeline/scan.js';
 import { ask } from '../../pipeline/walk.js';
+import { FLAG_PEEK } from '../../protocol/wire.js';
 import type { NodeContext } from '../replication/nodeContext.js';
 import { peekRequest } from '../replication/replicaRequests.js';
 import { estimateLoads, type NodeLoads, type StoreSample } from './rangeLoad.js';
@@ -99,9 +100,10 @@ export class RangeReporter {
     const values: WeightedKey[] = [];
     this.#scanning = true;
     for (let pages = 0; pages < PAGES_PER_ROUND && !this.#stopped; pages++) {
-      const page = yield* readScanPage(sendLocal, this.#cursor, PAGE_KEYS);
+      const scan = { flags: FLAG_PEEK, cursor: this.#cursor, limit: PAGE_KEYS };
+      const page = yield* readScanPage(sendLocal, scan);
       if (page === undefined) break;
-      const entries = entriesOf(page);
+      const entries = entriesOf(page.body);
       for (const { key } of entries) keys.push(key);
       const key = entries[random.below(Math.max(1, entries.length))]?.key;
       const response = key && (yield* ask(sendLocal, peekRequest(key, true)));

@@ -7,9 +7,11 @@
  */
 import type { Runtime } from '../../base/runtime.js';
 import { KIB, MIB } from '../../base/sizes.js';
+import { sumOf } from '../../base/sum.js';
 import { attempt, runTask, type Task } from '../../base/task.js';
 import { TokenBucket } from '../../base/tokenBucket.js';
-import { keyEndOf, keyOfEntry, type Page, selectEntries } from '../../pipeline/scan.js';
+import { entriesOf, type ScanEntry } from '../../pipeline/scan.js';
+import { FrameWriter } from '../../protocol/frameWriter.js';
 import { STATUS } from '../../protocol/status.js';
 import {
   FIELD_BYTES,
@@ -52,35 +54,18 @@ const MAX_QUEUED_PAGES = 32;
 /** For all peers together. One with far less memory would otherwise be sent every value read. */
 const COPY_BYTES_PER_SECOND = 32 * MIB;
 
-/** In a page of notices, the usage follows the key and a version. */
-const USAGE_BYTES = 4;
+const NOTICE_BYTES = REQUEST_HEADER_BYTES + FIELD_BYTES;
 
-function encodeNotices({ body }: Page, entries: readonly number[]): Uint8Array {
-  const keyOffset = REQUEST_HEADER_BYTES + FIELD_BYTES;
-  let length = 0;
-  for (const keyAt of entries) length += keyOffset + keyEndOf(body, keyAt) - keyAt;
-  const frame = new Uint8Array(length);
-  const view = new DataView(frame.buffer);
-  for (let id = 0, at = 0; id < entries.length; id++) {
-    const keyAt = entries[id] as number;
-    const keyEnd = keyEndOf(body, keyAt);
-    const keyBytes = keyEnd - keyAt;
-    writeRequestHeader(
-      view,
-      at,
-      keyOffset + keyBytes,
-      id,
-      OP_GET,
-      FLAG_PEEK | FLAG_USAGE,
-      keyBytes,
-    );
-    at += REQUEST_HEADER_BYTES;
-    // Keys are short, and `set` would need a new view for each.
-    for (let n = 0; n < USAGE_BYTES; n++) frame[at + n] = body[keyEnd + FIELD_BYTES + n] as number;
-    at += FIELD_BYTES;
-    for (let from = keyAt; from < keyEnd; from++) frame[at++] = body[from] as number;
+function encodeNotices(entries: readonly ScanEntry[]): Uint8Array {
+  const writer = new FrameWriter(sumOf(entries, ({ key }) => NOTICE_BYTES + key.length));
+  const flags = FLAG_PEEK | FLAG_USAGE;
+  for (const [id, { key, detail: usage }] of entries.entries()) {
+    const at = writer.extend(REQUEST_HEADER_BYTES);
+    writeRequestHeader(writer.view, at, NOTICE_BYTES + key.length, id, OP_GET, flags, key.length);
+    writer.u64(usage);
+    writer.data(key);
   }
-  return frame;
+  return writer.frame();
 }
 
 export class ReadNotifier {
@@ -108,18 +93,19 @@ export class ReadNotifier {
       const body = buffer.take();
       if (body === undefined) continue;
       this.isBusy ||= body.length >= BUSY_BYTES;
-      const page = { cursor: 0n, body };
+      const page = entriesOf(body);
       for (const it of [this, ...remotes.map(({ notifier }) => notifier)])
         for (const [id, entries] of it.#entriesByOwner(page))
-          runTask(it.#notify(id, page, entries));
+          runTask(it.#notify(id, body.length, entries));
     }
   }
 
-  #entriesByOwner(page: Page): Map<string, number[]> {
+  #entriesByOwner(page: readonly ScanEntry[]): Map<string, ScanEntry[]> {
     const { view } = this.#deps;
-    const byOwner = new Map<string, number[]>();
-    for (const entry of selectEntries(page, (bytes, at, end) => !view.isDurable(bytes, at, end))) {
-      for (const owners of view.groupsOf(keyOfEntry(page, entry))) {
+    const byOwner = new Map<string, ScanEntry[]>();
+    for (const entry of page) {
+      if (view.isDurable(entry.key, 0, entry.key.length)) continue;
+      for (const owners of view.groupsOf(entry.key)) {
         for (const { id } of owners) {
           const entries = byOwner.get(id);
           if (entries === undefined) byOwner.set(id, [entry]);
@@ -131,16 +117,17 @@ export class ReadNotifier {
     return byOwner;
   }
 
-  *#notify(id: string, page: Page, entries: readonly number[]): Task {
+  *#notify(id: string, pageBytes: number, entries: ScanEntry[]): Task {
     const peer = this.#peers.get(id) ?? { unansweredBytes: 0, copies: [] };
     if (peer.unansweredBytes > MAX_UNANSWERED_BYTES || !this.#deps.isConnected(id)) return;
     this.#peers.set(id, peer);
-    peer.unansweredBytes += page.body.length;
+    peer.unansweredBytes += pageBytes;
     this.stats.sent += entries.length;
     const send = this.#deps.senderTo(id);
     const isAbsent = (status: number): boolean => status === STATUS.NOT_FOUND;
-    const absent = yield* selectByStatus(send, encodeNotices(page, entries), isAbsent);
-    peer.unansweredBytes -= page.body.length;
+    // The entries take several times the memory of their page, so they are not kept for the wait.
+    const absent = yield* selectByStatus(send, encodeNotices(entries.splice(0)), isAbsent);
+    peer.unansweredBytes -= pageBytes;
     const isCopying = peer.copies.length > 0;
     if (absent.length > 0 && peer.copies.length < MAX_QUEUED_PAGES) peer.copies.push(absent);
     if (isCopying) return;

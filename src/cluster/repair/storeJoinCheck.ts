@@ -13,6 +13,7 @@ import { pause, runTask, type Task } from '../../base/task.js';
 import { entriesOf, readScanPage } from '../../pipeline/scan.js';
 import { ask } from '../../pipeline/walk.js';
 import { STATUS } from '../../protocol/status.js';
+import { FLAG_PEEK } from '../../protocol/wire.js';
 import type { Store } from '../../store/store.js';
 import type { JoinCheck, JoinCheckRequest } from '../metadata/joinCheck.js';
 import type { NodeContext } from '../replication/nodeContext.js';
@@ -89,11 +90,11 @@ export class StoreJoinCheck implements JoinCheck {
     if (store.stats().items === 0) return '';
     let cursor = 0n;
     do {
-      const page = yield* readScanPage(sendLocal, cursor, PAGE_KEYS);
+      const page = yield* readScanPage(sendLocal, { flags: FLAG_PEEK, cursor, limit: PAGE_KEYS });
       if (page === undefined) return FAILED;
       // A clear, by this check or by the operator, would reach the remote cluster too.
       if (hasRemotes && page.body.length > 0) return HAS_REMOTES;
-      const live = entriesOf(page).find(({ fingerprint }) => fingerprint !== 0);
+      const live = entriesOf(page.body).find(({ detail: fingerprint }) => fingerprint !== 0);
       if (live !== undefined) return refusalFor(databaseOf(live.key));
       cursor = page.cursor;
     } while (cursor !== 0n);

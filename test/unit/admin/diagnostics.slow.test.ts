@@ -40,7 +40,7 @@ function createNode(overrides: Partial<DiagnosticsDeps> = {}) {
     },
     send(request, callback) {
       pipeline.callLocal(request, callback);
-      timers.runUntilIdle();
+      queueMicrotask(() => timers.runUntilIdle());
     },
     runId: store.runId,
     lane: harness.lane,

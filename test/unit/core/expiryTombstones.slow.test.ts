@@ -114,7 +114,10 @@ describeBuilds('expiry tombstones', (open) => {
     const rig = openReplicated(open);
     const { version = 0n } = rig.set('key', 'v', { ttlMs: 10 });
     const versions = ({ body }: { body: Uint8Array }) =>
-      entriesOf({ cursor: 0n, body }).map((entry) => entry.version);
+      // Each key is a view into the page, and its version follows it.
+      entriesOf(body).map(({ key }) =>
+        new DataView(key.buffer).getBigUint64(key.byteOffset + key.length, true),
+      );
     const scan = () => rig.call({ op: OP.SCAN, flags: FLAG.PEEK | FLAG.CURSOR, cursor: 0n });
     expect(versions(scan())).toEqual([version]);
     rig.nowMs += 10;
