@@ -108,6 +108,7 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
     replace: 'false',
     description: 'a thread sends entries while those of another are still under way',
     scenario: 'queue',
+    from: 55,
   },
   'takeover-from-too-few': {
     file: 'src/topology/replicaSets.js',
