@@ -166,7 +166,7 @@ export function buildPipeline(deps: StagesDeps): Pipeline {
 
 /** Adds the stages that send a thread's writes to its peers, and wait for those. */
 function addReplication(pipeline: Pipeline, deps: StagesDeps, cluster: ClusterDeps): void {
-  const { lane, timers, maxPipelinedBytes: maxHeldBytes } = deps;
+  const { timers, maxPipelinedBytes: maxHeldBytes } = deps;
   const stream = createDirectStream(deps, cluster);
   pipeline.isLinkFull = () => stream.isLinkFull || cluster.forwarder.isLinkFull;
   const durableStream = pipeline.use(() => new DelegatedStream({ ...deps, ...cluster }));
@@ -176,8 +176,6 @@ function addReplication(pipeline: Pipeline, deps: StagesDeps, cluster: ClusterDe
       new WriteAcks({
         ...shared,
         maxHeldBytes,
-        feedIndexes: lane.arenaLanes.map((_, arena) => lane.index * lane.arenaLanes.length + arena),
-        heads: () => lane.arenaLanes.map(({ feedHead }) => feedHead),
         stream,
         handOver: () => pipeline.handOver(),
         deliver,

@@ -51,8 +51,8 @@ export class DirectLink {
   readonly frame = new FrameWriter();
   /** The writes in `frame`, behind its fence. */
   count = 0;
-  /** The feed positions below which only the fan-out knows whether the peer has a write. */
-  gap: readonly number[] | undefined;
+  /** Until the peer has acknowledged this round, it may lack writes that the link has not sent. */
+  gapRound: number | undefined;
   /** The turns with responses due, oldest first. */
   #owed: { readonly turn: Turn; responses: number }[] = [];
   /** The last turn whose responses the peer was asked to send at once. */

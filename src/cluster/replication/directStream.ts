@@ -119,7 +119,7 @@ export class DirectStream implements WriteSink {
       .filter(({ id }) => ids.includes(id))
       .map((member) => {
         const link = this.#links.get(member.id) ?? new DirectLink(deps, member);
-        if (!this.#links.has(member.id)) link.gap = this.#positions();
+        if (!this.#links.has(member.id)) this.#markGaps([link]);
         this.#links.set(member.id, link);
         return link;
       });
@@ -195,13 +195,11 @@ export class DirectStream implements WriteSink {
   }
 
   #hasGap(link: DirectLink): boolean {
-    if (link.gap === undefined) return false;
-    const { progress, firstFeedIndex } = this.#deps;
-    const row = progress.peers.rowOf(link.member.id);
-    if (row === undefined) return true;
-    if (!link.gap.every((it, n) => progress.peers.hasApplied(row, firstFeedIndex + n, it)))
-      return true;
-    link.gap = undefined;
+    if (link.gapRound === undefined) return false;
+    const { peers } = this.#deps.progress;
+    const row = peers.rowOf(link.member.id);
+    if (row === undefined || peers.ackedCacheRound(row) < link.gapRound) return true;
+    link.gapRound = undefined;
     return false;
   }
 
@@ -275,8 +273,8 @@ export class DirectStream implements WriteSink {
 
   /** Notes that these owners may lack records that this thread has read. */
   #markGaps(links: Iterable<DirectLink> = this.#links.values()): void {
-    const positions = this.#positions();
-    for (const link of links) link.gap = positions;
+    const round = this.#deps.progress.round + 1;
+    for (const link of links) link.gapRound = round;
   }
 
   #oldestOwed(): Turn | undefined {
@@ -289,8 +287,6 @@ export class DirectStream implements WriteSink {
 
   #confirm(): void {
     const { view, progress, firstFeedIndex } = this.#deps;
-    // A gap that stayed would seem to be new once the positions have wrapped.
-    for (const link of this.#links.values()) this.#hasGap(link);
     if (this.#left !== undefined && !this.#isTaken(this.#left)) return;
     this.#left = undefined;
     const oldest = this.#oldestOwed();

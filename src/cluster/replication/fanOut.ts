@@ -1,6 +1,6 @@
 /**
  * Fans local writes out to the replicas that own their keys. Reads every feed, hands each record to
- * the senders of its owners, and records each peer's acknowledged position per feed. While all
+ * the senders of its owners, and records the round that each peer has acknowledged. While all
  * peers keep up, the threads send their own writes, and it only skips those (`sentRecords.ts`).
  *
  * Replication must never block writers: records are copied into the senders' frames and the feed is
@@ -9,8 +9,7 @@
  * owners. Edits are read in the order in which they were made (`ticketOrder.ts`).
  *
  * A round ends when everything published before its start has been read. A peer has acknowledged a
- * round once it has applied all records queued for it up to that point. Only one round per peer is
- * awaited at a time.
+ * round once it has applied all records queued for it up to that point.
  */
 
 import { databaseOf, isInMask } from '../../base/databases.js';
@@ -39,9 +38,6 @@ export interface FanOutDeps extends Pick<NodeContext, 'clock' | 'view' | 'progre
   readonly durable?: () => DurableProgress | undefined;
 }
 
-/** Positions wrap at 2^32, so a lag must stay below 2^31. A feed's ring may take half of that. */
-const LAG_MAX_BYTES = 2 ** 30;
-
 export class FanOut {
   readonly sent: SentRecords;
   readonly #deps: FanOutDeps;
@@ -49,10 +45,6 @@ export class FanOut {
   /** The current round, and the position that each feed must reach to end it. */
   #round: { readonly number: number; readonly heads: readonly number[] } | undefined;
   #completedRound = 0;
-  /** Senders with an outstanding round acknowledgement, and their stream generation at the time. */
-  readonly #awaited = new Map<Sender, number>();
-  /** The stream generation in which a peer's positions were last fast-forwarded. */
-  readonly #fastForwards = new WeakMap<Sender, number>();
   /** One per arena, because each has its own tickets. */
   readonly #orders: readonly TicketOrder[];
   #cluster: string | undefined;
@@ -99,7 +91,6 @@ export class FanOut {
     const { view, progress } = this.#deps;
     if (view.topology?.cluster !== this.#cluster && progress.shares.isOpen) this.start();
     this.#routes.clear();
-    this.#awaited.clear();
   }
 
   /**
@@ -117,7 +108,7 @@ export class FanOut {
     this.sent.skipConfirmed();
     const mustRead = isUrgent || this.sent.needsReading;
     const more = mustRead && this.#read();
-    this.#release();
+    for (const feed of feeds) if (feed.pendingBytes > 0) feed.release();
     const { number, heads } = this.#round;
     if (this.#hasRead(heads)) {
       this.#completedRound = number;
@@ -126,7 +117,6 @@ export class FanOut {
     const nowMs = this.#deps.clock.monotonicMs();
     for (const [id, { row, sender }] of this.#deps.peers) {
       this.#awaitRound(id, row, sender);
-      if (sender.idle) this.#advanceIdlePeer(row);
       sender.flush();
       sender.tick(nowMs);
       this.#deps.progress.peers.setCopying(row, sender.isCopying);
@@ -153,22 +143,12 @@ export class FanOut {
 
   /** Records the last completed round as acknowledged once the peer has applied its queue. */
   #awaitRound(id: string, row: number, sender: Sender): void {
-    const { progress } = this.#deps;
-    const round = Math.min(
-      this.#completedRound,
-      this.#deps.durable?.()?.deliveredRound(id) ?? Number.POSITIVE_INFINITY,
-    );
-    if (progress.peers.ackedRound(row) >= round) return;
-    const generation = progress.peers.generation(row);
-    if (this.#awaited.get(sender) === generation) return;
-    this.#awaited.set(sender, generation);
+    const { progress, durable } = this.#deps;
+    const round = this.#completedRound;
     sender.whenApplied(() => {
-      // If writes were dropped meanwhile, the generation differs and a newer wait may be pending.
-      if (this.#awaited.get(sender) === generation) this.#awaited.delete(sender);
-      if (progress.peers.ackedRound(row) < round) progress.peers.setAckedRound(row, round);
-      // A round that has ended meanwhile would otherwise wait for the next tick.
-      this.#awaitRound(id, row, sender);
-    });
+      const durableRound = durable?.()?.deliveredRound(id) ?? round;
+      progress.peers.raiseAckedRound(row, Math.min(round, durableRound), round);
+    }, true);
   }
 
   #read(): boolean {
@@ -177,15 +157,6 @@ export class FanOut {
     let more = false;
     for (const order of this.#orders) if (order.read()) more = true;
     return more;
-  }
-
-  #release(): void {
-    for (const [feedIndex, feed] of this.#deps.feeds.entries()) {
-      if (feed.pendingBytes === 0) continue;
-      this.#trackPosition(feedIndex, feed.position);
-      // Release last: the lane may switch to another ring afterwards.
-      feed.release();
-    }
   }
 
   #dispatch(feed: FeedReader): void {
@@ -201,43 +172,5 @@ export class FanOut {
   #isDurable({ memory, keyAt, valueAt }: FeedReader): boolean {
     const durable = this.#deps.durable?.()?.databases ?? 0;
     return durable !== 0 && isInMask(durable, databaseOf(memory, keyAt, valueAt));
-  }
-
-  /** Advances each peer's position once it has applied everything read so far. */
-  #trackPosition(feedIndex: number, position: number): void {
-    const { progress, peers } = this.#deps;
-    for (const { row, sender } of peers.values()) {
-      if (progress.peers.lagBytes(row, feedIndex, position) > LAG_MAX_BYTES)
-        this.#fastForward(row, sender);
-      const fastForward = this.#fastForwards.get(sender);
-      sender.whenApplied(() => {
-        if (this.#fastForwards.get(sender) === fastForward)
-          progress.peers.advance(row, feedIndex, position);
-      }, feedIndex);
-    }
-  }
-
-  /**
-   * Moves a lagging peer's positions to the read positions before they wrap around. The peer does
-   * not have those writes yet, so this starts a new stream generation.
-   */
-  #fastForward(row: number, sender: Sender): void {
-    const { progress, feeds } = this.#deps;
-    progress.peers.markDropped(row);
-    this.#fastForwards.set(sender, progress.peers.generation(row));
-    for (const [feedIndex, { position }] of feeds.entries())
-      progress.peers.advance(row, feedIndex, position);
-  }
-
-  /**
-   * An idle sender has delivered everything read, except dropped writes. The callback that would
-   * have advanced a feed's position may have been dropped too, and that feed may stay quiet.
-   */
-  #advanceIdlePeer(row: number): void {
-    const { progress, feeds } = this.#deps;
-    for (const [feedIndex, { position }] of feeds.entries()) {
-      if (!progress.peers.hasApplied(row, feedIndex, position))
-        progress.peers.advance(row, feedIndex, position);
-    }
   }
 }

@@ -214,8 +214,6 @@ export class Replicator {
     }
     const peer = new PeerState({ ...this.#deps, failover: this.failover }, member, row);
     this.#peers.set(id, peer);
-    for (const [feedIndex, feed] of this.#feeds.entries())
-      progress.peers.advance(row, feedIndex, feed.position);
     peer.start();
   }
 

@@ -81,8 +81,8 @@ const WHOLE_VALUE_ID = POSITION_MASK + 1;
 
 interface AckWaiter {
   readonly frame: number;
-  readonly feedIndex: number | undefined;
-  done: () => void;
+  readonly isReplaceable: boolean;
+  readonly done: () => void;
 }
 
 interface FrameState {
@@ -266,20 +266,18 @@ export class Sender {
 
   /**
    * Calls back once the peer has applied everything queued so far; never if those writes are
-   * dropped. Of the callbacks for the same `feedIndex` and frame only the last is kept, which
-   * bounds memory while a peer is down.
+   * dropped. Of consecutive callbacks for one frame that are replaceable, only the last is kept,
+   * which bounds memory while a peer is down.
    */
-  whenApplied(done: () => void, feedIndex?: number): void {
+  whenApplied(done: () => void, isReplaceable = false): void {
     if (this.idle) {
       done();
       return;
     }
     const frame = this.#end() - 1;
-    const last = this.#waiters.findLast(
-      (waiter) => waiter.frame < frame || waiter.feedIndex === feedIndex,
-    );
-    if (feedIndex !== undefined && last?.frame === frame) last.done = done;
-    else this.#waiters.push({ frame, feedIndex, done });
+    const last = this.#waiters.at(-1);
+    if (isReplaceable && last?.isReplaceable && last.frame === frame) this.#waiters.pop();
+    this.#waiters.push({ frame, isReplaceable, done });
   }
 
   /**

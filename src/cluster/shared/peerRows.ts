@@ -8,21 +8,18 @@
  *           16 id, 64 bytes | 80 peer's run id u64 | 88 acked round u64
  *           96 repair requested i32 | 100 peer's state flags i32 | 104 reached round u64
  *           112 copying i32 | 116 missed writes i32 | 120 their executors, a mask i32
- *           124 busy i32 | 128 position u32 per feed
+ *           124 busy i32 | 128 acked round of the cache u64
  *
- * There is one feed per lane and arena. A position means that the peer has applied every write up
- * to there for the keys it owns. The stream generation increases when writes for a peer are
- * dropped, or when it lags so far that positions could wrap (`fanOut.ts`). Positions reached
- * afterwards say nothing about earlier writes.
+ * Progress is counted in *rounds*, which restart with each run id. A write that has run during
+ * round n is on every owner that has acknowledged round n + 1, unless it was dropped from that
+ * owner's stream. Each drop raises the stream's generation.
  *
  * When all rows are taken, a new peer reuses the row of a former member. The row sequence changes
  * before and after, which invalidates each thread's cached row index.
  *
- * For read-your-writes, the round is a single position over all feeds: a write acknowledged during
- * round n is on every owner that has acknowledged round n + 1. Rounds restart with each run id. The
- * repaired generation covers the opposite direction: it is the peer's stream generation up to which
- * this node has repaired all writes that the peer dropped. The reached round is the peer's latest
- * round that this node is known to have completely.
+ * The repaired generation covers the opposite direction: it is the peer's stream generation up to
+ * which this node has repaired all writes that the peer dropped. The reached round is the peer's
+ * latest round that this node is known to have completely.
  */
 import { ROWS_MAX } from './forwardedWrites.js';
 import { hasReadOnlyFlag, hasRecoveringFlags } from './replicaState.js';
@@ -34,7 +31,7 @@ const ALL_MISSED_WRITES = 2;
 const SELF_BUSY = 3;
 const ROUTE_CHANGES = 4;
 const HEADER_BYTES = 64;
-const ROW_HEADER_BYTES = 128;
+const ROW_BYTES = 192;
 const GENERATION = 1;
 const CONNECTED = 2;
 const REPAIRED_GENERATION = 3;
@@ -42,6 +39,7 @@ const ID_AT = 16;
 const PEER_RUN_ID_AT = 80;
 const ACKED_ROUND_AT = 88;
 const REACHED_ROUND_AT = 104;
+const CACHE_ROUND_AT = 128;
 /** The bits above hold part of the run id, because a thread may store a round of an ended run. */
 const ROUND_BITS = 44;
 const REPAIR_REQUESTED = 24;
@@ -58,30 +56,26 @@ export const NO_RUN_ID = '0'.repeat(16);
 const NO_GENERATION = -1;
 const ID_BYTES_MAX = 64;
 
-const rowBytes = (feeds: number): number => ROW_HEADER_BYTES + Math.ceil(feeds / 16) * 64;
-
-export const peerRowsBytes = (feeds: number): number => HEADER_BYTES + ROWS_MAX * rowBytes(feeds);
+export const PEER_ROWS_BYTES = HEADER_BYTES + ROWS_MAX * ROW_BYTES;
 
 export class PeerRows {
   readonly #bytes: Uint8Array<SharedArrayBuffer>;
   readonly #words: Int32Array<SharedArrayBuffer>;
   readonly #longs: BigUint64Array<SharedArrayBuffer>;
-  readonly #rowWords: number;
   readonly #wakeups: Wakeups;
   /** This thread's cached row index, by node id. */
   readonly #rows = new Map<string, number>();
   #rowSequence = 0;
 
-  constructor(buffer: SharedArrayBuffer, at: number, feeds: number, wakeups: Wakeups) {
+  constructor(buffer: SharedArrayBuffer, at: number, wakeups: Wakeups) {
     this.#bytes = new Uint8Array(buffer, at);
     this.#words = new Int32Array(buffer, at);
     this.#longs = new BigUint64Array(buffer, at);
-    this.#rowWords = rowBytes(feeds) / 4;
     this.#wakeups = wakeups;
   }
 
   #at(row: number): number {
-    return HEADER_BYTES / 4 + row * this.#rowWords;
+    return (HEADER_BYTES + row * ROW_BYTES) / 4;
   }
 
   /** Returns a member's row, or undefined if it has none yet. */
@@ -130,7 +124,7 @@ export class PeerRows {
     const at = this.#at(row);
     Atomics.store(this.#words, at, 0);
     Atomics.add(this.#words, ROW_SEQUENCE, 1);
-    this.#words.fill(0, at + CONNECTED, at + ROW_HEADER_BYTES / 4);
+    this.#words.fill(0, at + CONNECTED, at + ROW_BYTES / 4);
     Atomics.store(this.#words, at + GENERATION, generation);
     this.#writeId(row, id);
     Atomics.add(this.#words, ROW_SEQUENCE, 1);
@@ -138,32 +132,22 @@ export class PeerRows {
     return row;
   }
 
-  /** Records that a peer has applied a feed up to `position`. */
-  advance(row: number, feedIndex: number, position: number): void {
-    Atomics.store(this.#words, this.#at(row) + ROW_HEADER_BYTES / 4 + feedIndex, position | 0);
-    this.#wakeups.notifyAck();
-  }
-
-  /** Whether a peer has applied a feed up to `position`. */
-  hasApplied(row: number, feedIndex: number, position: number): boolean {
-    // A distance of exactly 2^31 counts as behind.
-    return ((this.lagBytes(row, feedIndex, position) - 1) | 0) < 0;
-  }
-
-  /** Bytes of a feed before `position` that a peer has not applied, modulo 2^32. */
-  lagBytes(row: number, feedIndex: number, position: number): number {
-    const word = this.#at(row) + ROW_HEADER_BYTES / 4 + feedIndex;
-    return (position - Atomics.load(this.#words, word)) >>> 0;
-  }
-
   #longAt(row: number, byte: number): number {
     return (this.#at(row) * 4 + byte) / 8;
   }
 
-  /** Records that a peer has applied all its writes up to and including `round`. */
-  setAckedRound(row: number, round: number): void {
-    Atomics.store(this.#longs, this.#longAt(row, ACKED_ROUND_AT), BigInt(round));
+  /** Records that a peer has its writes up to `round`, and those of the cache up to `cacheRound`. */
+  raiseAckedRound(row: number, round: number, cacheRound = round): void {
+    if (round <= this.ackedRound(row) && cacheRound <= this.ackedCacheRound(row)) return;
+    const highest = BigInt(Math.max(round, this.ackedRound(row)));
+    Atomics.store(this.#longs, this.#longAt(row, ACKED_ROUND_AT), highest);
+    Atomics.store(this.#longs, this.#longAt(row, CACHE_ROUND_AT), BigInt(cacheRound));
     this.#wakeups.notifyAck();
+  }
+
+  /** Like `ackedRound`, without the durable databases, whose entries may be delivered later. */
+  ackedCacheRound(row: number): number {
+    return Number(Atomics.load(this.#longs, this.#longAt(row, CACHE_ROUND_AT)));
   }
 
   /** The last round that a peer has fully applied, apart from dropped writes. */

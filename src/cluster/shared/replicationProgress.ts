@@ -12,7 +12,7 @@ import { Delegation, delegationBytes } from './delegation.js';
 import { DURABLE_STATE_BYTES, DurableState } from './durableState.js';
 import { FeedShares, feedSharesBytes } from './feedShares.js';
 import { FORWARDED_WRITES_BYTES, ForwardedWrites } from './forwardedWrites.js';
-import { hexOf, NO_RUN_ID, PeerRows, peerRowsBytes } from './peerRows.js';
+import { hexOf, NO_RUN_ID, PEER_ROWS_BYTES, PeerRows } from './peerRows.js';
 import { ReplicaState } from './replicaState.js';
 import { Wakeups } from './wakeups.js';
 
@@ -26,10 +26,11 @@ const ENDED_FAILOVER = 9;
 const WAKEUPS_AT = 64;
 const CLOCKS_AT = 128;
 const PEERS_AT = 192;
-const TRAILER_BYTES = DURABLE_STATE_BYTES + FORWARDED_WRITES_BYTES;
+const DURABLE_AT = PEERS_AT + PEER_ROWS_BYTES;
+const FORWARDED_WRITES_AT = DURABLE_AT + DURABLE_STATE_BYTES;
+const SHARES_AT = FORWARDED_WRITES_AT + FORWARDED_WRITES_BYTES;
 
-const delegationAt = (feeds: number): number =>
-  PEERS_AT + peerRowsBytes(feeds) + TRAILER_BYTES + feedSharesBytes(feeds);
+const delegationAt = (feeds: number): number => SHARES_AT + feedSharesBytes(feeds);
 
 /** A view of the shared buffer. Each thread constructs its own. */
 export class ReplicationProgress {
@@ -50,14 +51,13 @@ export class ReplicationProgress {
     this.#words = new Int32Array(buffer);
     this.#longs = new BigUint64Array(buffer);
     const feeds = this.#words[FEEDS] as number;
-    const rowsEnd = PEERS_AT + peerRowsBytes(feeds);
     this.replicaState = new ReplicaState(this.#words.subarray(REPLICA_STATE, RESYNC_REQUESTS));
     this.wakeups = new Wakeups(buffer, WAKEUPS_AT);
     this.clocks = new ClockState(buffer, CLOCKS_AT);
-    this.peers = new PeerRows(buffer, PEERS_AT, feeds, this.wakeups);
-    this.durable = new DurableState(buffer, rowsEnd, this.wakeups);
-    this.forwardedWrites = new ForwardedWrites(buffer, rowsEnd + DURABLE_STATE_BYTES);
-    this.shares = new FeedShares(buffer, rowsEnd + TRAILER_BYTES, this.wakeups);
+    this.peers = new PeerRows(buffer, PEERS_AT, this.wakeups);
+    this.durable = new DurableState(buffer, DURABLE_AT, this.wakeups);
+    this.forwardedWrites = new ForwardedWrites(buffer, FORWARDED_WRITES_AT);
+    this.shares = new FeedShares(buffer, SHARES_AT, this.wakeups);
     this.delegation = new Delegation(buffer, delegationAt(feeds), feeds);
   }
 

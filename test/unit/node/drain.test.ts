@@ -105,7 +105,7 @@ test('a stopped thread no longer polls for replica acknowledgements', () => {
   const untilMs = timers.monotonicMs() + 100;
   const generations = progress.peers.generations();
   const view = { self: 'a', topology: undefined, masterState: { isSteppingDown: false } };
-  const deps = { progress, view, feedIndexes: [0], heads: () => [1], clock: timers, timers };
+  const deps = { progress, view, clock: timers, timers };
   const stream = { hurry: () => 0, reaches: () => false, hasApplied: () => false, onApplied() {} };
   const streams = { stream, durableStream: { requestCut() {}, onCommit() {} } };
   const acks = thread.pipeline.use(

@@ -1,16 +1,16 @@
 /**
  * The pipeline stage that holds a write's response until as many owners have the write as its
- * consistency level requires. An owner has it once it has applied this lane's feeds up to the
- * positions they had after the write. The thread's own stream normally shows that, and otherwise
- * the main thread's. A session's held responses stay in order; its others are delivered at once.
+ * consistency level requires. The thread's own stream normally shows that an owner has it. Otherwise
+ * the owner must acknowledge the main thread's first round after the write. A session's held
+ * responses stay in order; its others are delivered at once.
  *
  *   execute ─▶ response to a write with a level? ──no─────────────────────▶ next stage
  *                      │ yes                                                 ▲
  *                      ▼                                                     │
- *               held [feed positions] ── enough owners have applied them ────┤
+ *               held [turn and round] ── enough owners have acknowledged ────┤
  *                      └────────────── deadline: replaced by OUTCOME_UNKNOWN ┘
  *
- * Only owners in the topology count. A peer can pass the position without having received the
+ * Only owners in the topology count. A peer can acknowledge a round without having received the
  * write, if that was dropped from its stream. The peer's stream generation, which counts such gaps,
  * must therefore be unchanged since before the write was executed. Sampling it at response time
  * would be too late: the main thread may have dropped the write by then, as it constantly does for
@@ -56,7 +56,7 @@ export interface AckCondition {
   readonly retry?: DirectRetry | undefined;
 }
 
-/** The fallback for when feed positions can no longer show that the owners have a write. */
+/** The fallback for when the streams can no longer show that the owners have a write. */
 export interface DirectRetry {
   /** The topology under which the write was routed. */
   readonly topologyVersion: number;
@@ -68,9 +68,6 @@ export interface WriteAcksDeps extends Pick<NodeContext, 'clock' | 'timers' | 'p
   readonly view: Pick<ClusterView, 'self' | 'topology'> & {
     readonly masterState: Pick<ClusterView['masterState'], 'isSteppingDown'>;
   };
-  /** The indexes of this lane's feeds, and their current end positions. */
-  readonly feedIndexes: readonly number[];
-  readonly heads: () => readonly number[];
   readonly stream: Pick<DirectStream, 'hurry' | 'reaches' | 'hasApplied' | 'onApplied'>;
   readonly durableStream: Pick<DelegatedStream, 'requestCut' | 'onCommit'>;
   /** See `Pipeline.handOver`. */
@@ -91,7 +88,6 @@ interface Expectation {
 interface HeldForAcks extends Held {
   /** The writes among the responses. */
   readonly writes: readonly Expectation[];
-  readonly heads: readonly number[];
   /** The first turn of the thread's stream after the writes. */
   readonly endTurn: number;
   /** The first round that began after the writes. */
@@ -113,7 +109,8 @@ export class WriteAcks implements Stage {
   readonly #expected = new WeakMap<Session, Map<number, Expectation>>();
   readonly #poller: ProgressPoller;
   readonly #pacer: CopyPacer;
-  #hasWokenReplicator = false;
+  /** The latest round for which this thread has woken the replicator. */
+  #requestedRound = 0;
 
   constructor(deps: WriteAcksDeps) {
     this.#deps = deps;
@@ -174,11 +171,6 @@ export class WriteAcks implements Stage {
     return true;
   }
 
-  /** The replicator is woken once for all writes of a call of the core. */
-  executed(): void {
-    this.#hasWokenReplicator = false;
-  }
-
   response(session: Session, responses: Uint8Array, closeCode: number): boolean {
     const expected = this.#expected.get(session);
     if (expected === undefined) return this.#deps.deliver(session, responses, closeCode);
@@ -193,16 +185,15 @@ export class WriteAcks implements Stage {
     const [held, immediate] = heldIds
       ? partitionResponses(responses, (id) => heldIds.has(id))
       : [Buffer.from(responses)];
+    const endRound = this.#deps.progress.round + 1;
     this.#held.push({
       session,
       responses: held,
       closeCode,
       writes,
       isUniform: writes.every((write) => hasSameCondition(write, writes[0] ?? write)),
-      heads: this.#deps.heads(),
-      endRound: this.#deps.progress.round + 1,
-      // This comes after the round is read, or the round that it starts would not count.
-      endTurn: this.#requestAcks(writes),
+      endRound,
+      endTurn: this.#requestAcks(writes, endRound),
       deadlineMs: this.#deadlineOf(writes),
     });
     this.#poller.start();
@@ -214,24 +205,29 @@ export class WriteAcks implements Stage {
    * Has the writes sent now, and wakes the main thread only for those that need it. Returns their
    * `endTurn`.
    */
-  #requestAcks(writes: readonly Expectation[]): number {
-    const { stream, durableStream, handOver, view, progress } = this.#deps;
-    const isStreamed = (id: string): boolean => id === view.self || stream.reaches(id);
+  #requestAcks(writes: readonly Expectation[], endRound: number): number {
+    const { stream, durableStream, handOver } = this.#deps;
     let previous: Expectation | undefined;
     let endTurn: number | undefined;
     for (const write of writes) {
       if (previous !== undefined && hasSameCondition(write, previous)) continue;
       previous = write;
-      const { firstRound, owners, level } = write.condition;
-      if (firstRound !== undefined) durableStream.requestCut();
+      if (write.condition.firstRound !== undefined) durableStream.requestCut();
       else {
         endTurn ??= stream.hurry(handOver);
-        if (this.#hasWokenReplicator || isLevelMet(owners(), level, isStreamed)) continue;
-        this.#hasWokenReplicator = true;
-        progress.wakeups.wakeReplicator();
+        this.#requestRound(write.condition, endRound);
       }
     }
     return endTurn ?? 0;
+  }
+
+  /** Wakes the replicator, unless this thread's stream reaches enough owners. */
+  #requestRound({ owners, level }: AckCondition, round: number): void {
+    const { stream, view, progress } = this.#deps;
+    const isStreamed = (id: string): boolean => id === view.self || stream.reaches(id);
+    if (round <= this.#requestedRound || isLevelMet(owners(), level, isStreamed)) return;
+    this.#requestedRound = round;
+    progress.wakeups.wakeReplicator();
   }
 
   /** A long call uses up the time of its own request, and of those that have waited for it. */
@@ -305,6 +301,8 @@ export class WriteAcks implements Stage {
       return 'lost';
     const groups = owners();
     if (isLevelMet(groups, level, (id) => this.#has(id, entry, generations))) return 'met';
+    // The stream may have lost its reach since the write was sent.
+    this.#requestRound(condition, endRound);
     const mayAcknowledge = (id: string): boolean =>
       this.#mayHave(id, generations) && !(retry && this.#deps.progress.peers.isCopyingTo(id));
     return isLevelMet(groups, level, mayAcknowledge) ? 'pending' : 'lost';
@@ -317,16 +315,14 @@ export class WriteAcks implements Stage {
   }
 
   #has(id: string, entry: HeldForAcks, generations: ReadonlyMap<string, number>): boolean {
-    const { heads, endTurn } = entry;
-    const { progress, view, feedIndexes, stream } = this.#deps;
+    const { endRound, endTurn } = entry;
+    const { progress, view, stream } = this.#deps;
     if (id === view.self) return true;
     const row = progress.peers.rowOf(id);
     if (row === undefined) return false;
-    invariant(heads.length === feedIndexes.length, 'a held write has a position in every feed');
-    const isFannedOut = (feedIndex: number, n: number): boolean =>
-      progress.peers.hasApplied(row, feedIndex, heads[n] ?? 0);
-    if (!stream.hasApplied(id, endTurn) && !feedIndexes.every(isFannedOut)) return false;
-    // Read after the positions, so that writes dropped before them are visible.
+    if (!stream.hasApplied(id, endTurn) && progress.peers.ackedCacheRound(row) < endRound)
+      return false;
+    // The generation is read after the round, so that it includes all drops up to that round.
     return this.#mayHave(id, generations);
   }
 

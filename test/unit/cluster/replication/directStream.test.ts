@@ -82,7 +82,7 @@ class Thread extends Pair {
 test('a write leaves at once, and the fan-out only frees it', () => {
   const thread = new Thread();
   expect([thread.write('k'), thread.direct.length, thread.tick(10)]).toEqual([true, 1, false]);
-  expect(thread.progress.peers.hasApplied(thread.row, 0, thread.feeds[0]?.head ?? 0)).toBe(false);
+  expect(thread.allAcked).toBe(false);
   thread.answer();
   expect([thread.tick(500), thread.peer.get('k')]).toEqual([false, 'v']);
   expect([thread.allAcked, thread.feeds[0]?.pendingBytes]).toEqual([true, 0]);

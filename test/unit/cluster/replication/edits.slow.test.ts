@@ -93,7 +93,7 @@ describe('an edit', () => {
     append(pair.node);
     Object.assign(pair.feeds[1] ?? {}, { mark: () => false });
     expect([pair.fanOut.pump(), pair.fanOut.isBlocked, pair.sent]).toEqual([false, true, []]);
-    expect(pair.progress.peers.hasApplied(pair.row, 0, pair.feeds[0]?.head ?? 0)).toBe(false);
+    expect(pair.allAcked).toBe(false);
     Reflect.deleteProperty(pair.feeds[1] ?? {}, 'mark');
     pair.settle();
     expect(pair.fanOut.isBlocked).toBe(false);

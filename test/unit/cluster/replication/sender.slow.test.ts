@@ -288,17 +288,17 @@ describe('Sender and FanOut', () => {
     expect([pair.peer.get('k'), pair.sender.idle]).toEqual(['v', true]);
   });
 
-  test('fill frames while disconnected, with one callback per feed', () => {
+  test('fill frames while disconnected, and keep only the last replaceable callback', () => {
     const pair = new Pair({ window: MIB, capacity: MIB });
     const acked: number[] = [];
     for (let n = 0; n < 100; n++, pair.nowMs += 10) {
       pair.node.set(`key ${n}`, 'v');
       pair.fanOut.pump();
-      pair.sender.whenApplied(() => acked.push(n), 8 + (n % 2));
+      pair.sender.whenApplied(() => acked.push(n), n !== 50);
     }
     expect([pair.sender.lag, pair.sender.lagMs(pair.nowMs)]).toEqual([100, 1_000]);
     pair.sender.connect((frame) => pair.deliver(frame));
-    expect(acked).toEqual([98, 99]);
+    expect(acked).toEqual([50, 99]);
   });
 
   test('drop and report the oldest frames instead of blocking writers', () => {
@@ -339,7 +339,7 @@ describe('Sender and FanOut', () => {
       // The same check that a pending quorum write makes.
       expect(pair.allAcked && pair.progress.peers.generation(pair.row) === generation).toBe(false);
     }
-    expect(pair.progress.peers.generation(pair.row)).toBeGreaterThan(before);
+    expect(pair.progress.peers.generation(pair.row)).toBe(before);
     pair.sender.disconnect();
     pair.sender.connect((frame) => pair.deliver(frame));
     pair.node.set('k', 'last');
@@ -347,7 +347,7 @@ describe('Sender and FanOut', () => {
     expect([pair.allAcked, pair.peer.get('k')]).toEqual([true, 'last']);
   });
 
-  test('keep queued writes while positions are fast-forwarded', () => {
+  test('acknowledge a round only after the last queued write, however far the feed has moved', () => {
     const pair = new Pair({ window: MIB, capacity: 32 * MIB }, 2, ['a', 'b'], 64 * MIB);
     const value = 'x'.repeat(0.6 * MIB);
     const sent: Uint8Array[] = [];
@@ -359,8 +359,7 @@ describe('Sender and FanOut', () => {
       pair.fanOut.pump();
     }
     expect(pair.dropped).toEqual([]);
-    // The new generation stops earlier waiters from trusting the positions that follow.
-    expect([pair.allAcked, pair.progress.peers.generation(pair.row)]).toEqual([false, before + 1]);
+    expect([pair.allAcked, pair.progress.peers.generation(pair.row)]).toEqual([false, before]);
     while (sent.length > 1) {
       pair.deliver(sent.shift() as Uint8Array);
       expect(pair.allAcked).toBe(false);
@@ -369,7 +368,7 @@ describe('Sender and FanOut', () => {
     expect([pair.allAcked, pair.peer.get('silent')]).toEqual([true, 'v']);
   });
 
-  test('advance the position of a quiet feed after writes were dropped', () => {
+  test('acknowledge the next round of a quiet feed after writes were dropped', () => {
     const pair = new Pair();
     pair.node.set('a', '1');
     pair.otherLane.set('b', '1');

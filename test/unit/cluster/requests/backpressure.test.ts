@@ -47,7 +47,7 @@ test('a large write stays within the budget until it is acknowledged or times ou
   const { cluster, node } = createCluster();
   const { progress } = node;
   for (const id of 'bc') progress.peers.setConnected(progress.peers.allocateRow(id) ?? 0, true);
-  vi.spyOn(progress.peers, 'hasApplied').mockReturnValue(false);
+  vi.spyOn(progress.peers, 'ackedCacheRound').mockReturnValue(0);
   const client = node.openClient();
   const write = { op: OP.SET, key: 'k', value: 'x'.repeat(50_000), level: LEVEL_QUORUM };
   node.pipeline.submit(client, encodeRequest({ ...write, deadlineMs: 100 }));

@@ -62,7 +62,7 @@ function createNode() {
     timers.advance(200);
     return verdict;
   };
-  const acknowledge = (): void => progress.peers.setAckedRound(row, progress.beginRound());
+  const acknowledge = (): void => progress.peers.raiseAckedRound(row, progress.beginRound());
   return { timers, progress, row, peers, delivery, ask, check, acknowledge };
 }
 

@@ -231,7 +231,7 @@ describe('watermark checks', () => {
   ])('respond to a peer with %s', (_, version, status) => {
     const { a, client, rowOfB } = rig();
     client.principal = PEER;
-    a.progress.peers.setAckedRound(rowOfB, 7);
+    a.progress.peers.raiseAckedRound(rowOfB, 7);
     const check = { id: 'b', runId: RUN_B, watermark: watermarkOfA(7), topologyVersion: version };
     const request = watermarkRequest(check, 1000);
     const reader = new RequestReader(request);
@@ -260,10 +260,10 @@ describe('a frame with a token', () => {
     token.record(watermarkOfA(5));
     expect(b.readYourWrites.hold(client, tokenState, frame(1))).toBe(true);
     expect(b.readYourWrites.hold(client, tokenState, frame(2))).toBe(true);
-    a.progress.peers.setAckedRound(rowOfB, 4);
+    a.progress.peers.raiseAckedRound(rowOfB, 4);
     pass(30);
     expect(b.resumed).toEqual([]);
-    a.progress.peers.setAckedRound(rowOfB, 6);
+    a.progress.peers.raiseAckedRound(rowOfB, 6);
     pass(30);
     expect(b.resumed.map(([n]) => n)).toEqual([1, 2]);
     expect(tokenState.unmet).toEqual([]);
@@ -286,7 +286,7 @@ describe('a frame with a token', () => {
     const { a, b, rowOfA, rowOfB, client, token, tokenState } = rig();
     token.record(watermarkOfA(5));
     a.progress.peers.markDropped(rowOfB);
-    a.progress.peers.setAckedRound(rowOfB, 9);
+    a.progress.peers.raiseAckedRound(rowOfB, 9);
     expect(b.readYourWrites.hold(client, tokenState, frame(1))).toBe(true);
     pass(PAST_WAIT_MS);
     expect(b.resumed.length).toBe(1);
@@ -302,7 +302,7 @@ describe('a frame with a token', () => {
 
   test('does not count the progress of another run of this node', () => {
     const { a, rowOfB, b, client, token, tokenState } = rig();
-    a.progress.peers.setAckedRound(rowOfB, 9);
+    a.progress.peers.raiseAckedRound(rowOfB, 9);
     a.progress.peers.setRunId(rowOfB, '00000000000000aa');
     token.record(watermarkOfA(5));
     expect(b.readYourWrites.hold(client, tokenState, frame(1))).toBe(true);

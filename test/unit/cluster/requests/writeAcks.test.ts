@@ -44,8 +44,6 @@ function open() {
   const acks = new WriteAcks({
     progress,
     view,
-    feedIndexes: [0],
-    heads: () => [100],
     stream: { hurry: () => 0, reaches: () => false, hasApplied: () => false, onApplied() {} },
     durableStream: { requestCut() {}, onCommit() {} },
     handOver() {},
@@ -79,10 +77,10 @@ test('a write is acknowledged when a majority of each group has it', () => {
     ['a', 'c'],
     ['a', 'b'],
   ]);
-  progress.peers.advance(b, 0, 100);
+  progress.peers.raiseAckedRound(b, 0, progress.round + 1);
   timers.advance(100);
   expect(received()).toEqual([]);
-  progress.peers.advance(c, 0, 100);
+  progress.peers.raiseAckedRound(c, 0, progress.round + 1);
   timers.advance(100);
   expect(received()).toEqual([STATUS.OK]);
 });
@@ -95,7 +93,7 @@ test('a demotion does not void the acknowledgements of a write that waits behind
   acks.response(session, responsesTo({ op: OP.SET, key: 'd', value: 'v', id: 6 }), 0);
   write([['a', 'b']]);
   view.masterState.isSteppingDown = true;
-  progress.peers.advance(b, 0, 100);
+  progress.peers.raiseAckedRound(b, 0, progress.round + 1);
   timers.advance(20);
   progress.peers.markDropped(b);
   progress.durable.raiseCommittedRound(1);
@@ -136,7 +134,7 @@ test.each(['directly', 'by the stream'])('a write behind a long copy is confirme
   timers.advance(100);
   expect([retries.length, received()]).toEqual([1, []]);
   if (way === 'directly') retries[0]?.();
-  else progress.peers.advance(b, 0, 100);
+  else progress.peers.raiseAckedRound(b, 0, progress.round + 1);
   timers.advance(100);
   expect(received()).toEqual([STATUS.OK]);
 });
@@ -159,7 +157,7 @@ test('a call that writes parts keeps pace with its peers, except one that has st
   };
   step();
   expect(stepsAfter(100)).toBe(5);
-  progress.peers.setAckedRound(b, progress.round);
+  progress.peers.raiseAckedRound(b, progress.round);
   expect([stepsAfter(100), stepsAfter(1000)]).toEqual([5, 10]);
 });
 
@@ -177,7 +175,7 @@ test('responses that need no acknowledgement overtake held writes', () => {
   const set = { op: OP.SET, key: 'k', value: 'v', id: 9 };
   acks.response(session, responsesTo({ op: OP.PING, id: 10 }, set, { op: OP.PING, id: 11 }), 0);
   expect(received()).toEqual([8, 10, 11]);
-  progress.peers.advance(b, 0, 100);
+  progress.peers.raiseAckedRound(b, 0, progress.round + 1);
   timers.advance(100);
   expect(received()).toEqual([8, 10, 11, 7, 9]);
 });
@@ -193,7 +191,7 @@ test('a write dropped from the stream before its response does not count', () =>
   const { progress, timers, write, received, b } = open();
   write([['a', 'b', 'c']], () => progress.peers.markDropped(b));
   // The peer's position still advances with later writes.
-  progress.peers.advance(b, 0, 100);
+  progress.peers.raiseAckedRound(b, 0, progress.round + 1);
   timers.advance(100);
   expect(received()).toEqual([]);
   timers.advance(DEADLINE_MS);
@@ -211,7 +209,8 @@ describe('the direct retry', () => {
     };
     write([['a', 'b', 'c']], () => disrupt(rig), retry);
     expect(callbacks.length).toBe(starts);
-    for (const row of starts === 0 ? [c] : [b, c]) progress.peers.advance(row, 0, 100);
+    for (const row of starts === 0 ? [c] : [b, c])
+      progress.peers.raiseAckedRound(row, 0, progress.round + 1);
     timers.advance(100);
     // Once the retry has started, feed positions no longer count.
     expect(received()).toEqual(starts === 0 ? [STATUS.OK] : []);

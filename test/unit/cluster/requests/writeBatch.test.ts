@@ -8,8 +8,9 @@ import { encodeFrame, FLAG, OP, type Request, STATUS } from '../../../support/wi
 import { firstTopology, member } from '../support/clusters.js';
 import { LinkedPipelines } from '../support/linkedPipelines.js';
 
-/** No test fills the feed, so a peer at this position has all writes. */
 const FEED_BYTES = 1024 * 1024;
+/** A peer that has acknowledged this round has all writes. */
+const ALL_ROUNDS = Number.MAX_SAFE_INTEGER;
 
 /** Three nodes, and a client of node a. */
 class Rig extends LinkedPipelines {
@@ -41,7 +42,8 @@ class Rig extends LinkedPipelines {
 
   acknowledge(ids: string): void {
     const { progress } = this.#a;
-    for (const id of ids) progress.peers.advance(progress.peers.rowOf(id) ?? -1, 0, FEED_BYTES);
+    for (const id of ids)
+      progress.peers.raiseAckedRound(progress.peers.rowOf(id) ?? -1, 0, ALL_ROUNDS);
     this.run(50);
   }
 }
@@ -99,7 +101,7 @@ test.each([
   const { progress } = rig.node('b');
   const row = progress.peers.allocateRow('c') ?? -1;
   progress.peers.setConnected(row, true);
-  progress.peers.advance(row, 0, FEED_BYTES);
+  progress.peers.raiseAckedRound(row, 0, ALL_ROUNDS);
   rig.acknowledge('bc');
   // Nothing replicates here, so c must not be part of a quorum.
   rig.node('c').stalled = [];

@@ -9,7 +9,7 @@ describe('ReplicationProgress', () => {
     for (const name of names) expect(mine.peers.allocateRow(name)).toBeDefined();
     const row = theirs.peers.rowOf('node-7') ?? -1;
     mine.peers.setRunId(row, 'a'.repeat(16));
-    mine.peers.setAckedRound(row, 9);
+    mine.peers.raiseAckedRound(row, 9);
     mine.peers.setFlags('node-7', 1);
     mine.peers.markDropped(0);
     const isMember = (id: string): boolean => id !== 'node-7';
@@ -35,20 +35,21 @@ describe('ReplicationProgress', () => {
     expect([progress.mayBeStale('a', 'a'), progress.mayBeStale('b', 'a')]).toEqual([true, false]);
   });
 
-  test('shares positions and generations across threads, with wraparound', () => {
+  test('shares acknowledged rounds and generations across threads', () => {
     const mine = ReplicationProgress.create(3);
     const theirs = new ReplicationProgress(mine.buffer);
     expect(theirs.peers.rowOf('b')).toBeUndefined();
     const row = mine.peers.allocateRow('b') ?? -1;
     expect(mine.peers.allocateRow('c')).toBe(row + 1);
     expect([theirs.peers.rowOf('c'), theirs.peers.rowOf('b')]).toEqual([row + 1, row]);
-    mine.peers.advance(row, 2, 2 ** 32 - 8);
-    const has = [-16, -8, 8, 2 ** 31 - 8].map((more) =>
-      theirs.peers.hasApplied(row, 2, 2 ** 32 + more),
-    );
-    expect(has).toEqual([true, true, false, false]);
-    mine.peers.advance(row, 2, 8);
-    expect(theirs.peers.hasApplied(row, 2, 2 ** 32 - 8)).toBe(true);
+    const rounds = (): number[] => [
+      theirs.peers.ackedRound(row),
+      theirs.peers.ackedCacheRound(row),
+    ];
+    mine.peers.raiseAckedRound(row, 5, 7);
+    expect(rounds()).toEqual([5, 7]);
+    mine.peers.raiseAckedRound(row, 3, 2 ** 40);
+    expect(rounds()).toEqual([5, 2 ** 40]);
     const before = theirs.peers.generation(row);
     mine.peers.markDropped(row);
     expect(theirs.peers.generation(row)).not.toBe(before);

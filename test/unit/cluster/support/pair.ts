@@ -96,11 +96,8 @@ export class Pair {
     }
   }
 
-  /** Whether the peer has acknowledged everything read from both lanes. */
+  /** Whether the peer has acknowledged the round of the last pump. */
   get allAcked(): boolean {
-    const { positionOf } = this;
-    return [0, 1].every((lane) => this.progress.peers.hasApplied(this.row, lane, positionOf(lane)));
+    return this.progress.peers.ackedRound(this.row) === this.progress.round;
   }
-
-  readonly positionOf = (lane: number): number => this.feeds[lane]?.position ?? 0;
 }
