@@ -109,3 +109,18 @@ it('a sender that hangs delays other threads briefly, and its late batch is void
   increment(0);
   await expectCopies();
 });
+
+it('keeps one sender while the main thread keeps recalling a late one', async () => {
+  const { fixture, node, delegation, wakeups, increment, expectCopies } = await open();
+  const { random } = fixture.world;
+  const pause = vi.spyOn(delegation.cutRequests, 'notify').mockImplementation(ignore);
+  // Without wake-ups, one tick finds both the end of the sender's entries and new writes.
+  const sleep = vi.spyOn(wakeups.wake, 'notify').mockImplementation(ignore);
+  for (let n = 0; n < 150; n++) {
+    for (const lane of [1, 2]) node.durableDelaysMs.set(lane, 200 + random.below(400));
+    increment(random.below(2));
+    await fixture.cluster.sleep(random.below(700));
+  }
+  for (const spy of [pause, sleep]) spy.mockRestore();
+  await expectCopies();
+});

@@ -33,6 +33,7 @@ export class Delegator {
   readonly #deps: DelegatorDeps;
   readonly #shared: Delegation;
   #isSteady = false;
+  #isCutting = false;
   #grants = 0;
   /** The followers of the latest grant, by row. */
   #followers: readonly Follower[] = [];
@@ -62,7 +63,8 @@ export class Delegator {
   /** Delegates the stream if it is steady, and the master holds no record and no entry. */
   delegateIfAtRest(): void {
     const { master, view, reader } = this.#deps;
-    if (this.isDelegated || !this.#isSteady || master.isSending() || reader().hasRecords) return;
+    if (this.isDelegated || this.#isCutting || !this.#isSteady) return;
+    if (master.isSending() || reader().hasRecords) return;
     if (this.#shared.grant === 0) {
       this.#followers = view.peerIds.map(master.followerOf);
       const claims = this.#followers.map(({ claimId }) => claimId);
@@ -91,15 +93,21 @@ export class Delegator {
     return true;
   }
 
-  /** Makes the master responsible for the stream. Returns false while a thread is cutting. */
-  recall(): boolean {
+  /** Recalls the stream, and has the master take a cut. Returns false if none is possible now. */
+  cut(): boolean {
+    const { master, reader } = this.#deps;
     if (this.isDelegated) {
       if (!this.#shared.recall()) return false;
       this.isDelegated = false;
       this.#adopt();
     }
+    // The end of the sender's entries counts as an acknowledgement, which would delegate again.
+    this.#isCutting = true;
     this.#checkLastEntries();
-    return true;
+    invariant(this.#shared.isRecalled, 'no serving thread can cut while the master does');
+    const isCut = master.replicate(reader());
+    this.#isCutting = false;
+    return isCut;
   }
 
   /** Continues from the last cut of a serving thread. */

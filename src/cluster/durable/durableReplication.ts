@@ -248,7 +248,7 @@ export class DurableReplication {
     if (this.#isStopped) return;
     this.#deps.progress.delegation.isUrgent = this.isUrgent;
     if (this.#delegator.requestCut()) return;
-    if (this.#delegator.recall() && this.#master.replicate(this.#reader)) {
+    if (this.#delegator.cut()) {
       for (const waiter of this.#cutWaiters.splice(0)) waiter();
       this.#delegator.delegateIfAtRest();
       return;
