@@ -122,8 +122,8 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
     file: 'src/topology/replicaSets.js',
     find: '&& isComplete(id)',
     replace: '',
-    description: 'an owner that has lost its data counts towards the majority of a takeover',
-    scenario: 'queue',
+    description: 'an owner that has lost writes counts towards the majority of a takeover',
+    scenario: 'damage',
   },
   'older-directory-counts': {
     file: 'src/cluster/durable/stampExchange.js',
