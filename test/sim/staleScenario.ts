@@ -170,7 +170,8 @@ class StaleScenario {
     const { network, scheduler } = this.#world;
     const node = this.#cluster.nodes.get(this.#stale.id) as FullNode;
     this.#write(Array.from({ length: KEYS }, () => node));
-    this.#world.run(1.5 * delayMs);
+    // A cut holds back the messages in transit, so the first round trip must have ended.
+    this.#world.run(2.5 * delayMs);
     for (const host of this.#hosts) network.cut(addressOf(this.#stale), addressOf(host));
     scheduler.at(this.#world.nowMs + SILENCE_MS, () => {
       network.heal();
