@@ -29,8 +29,8 @@ describe('arena geometry', () => {
     expect(geometry.maxFrameBytes).toBe(16 * MIB + 128 * 1024);
     const noticeBytes = 128 * 1024;
     const laneBytes = geometry.inboxBytes + geometry.outboxBytes + geometry.feedBytes + noticeBytes;
-    // The eviction watermarks, the digests, and the area in which feeds are sorted.
-    const repairBytes = 16_384 * 8 + MIB + 2 * MIB;
+    // The eviction watermarks and the digests.
+    const repairBytes = 16_384 * 8 + MIB;
     // The static data, a workspace for each lane, and the large staging area.
     const engineBytes = 128 * 1024 + 3 * 8 * MIB + 64 * MIB;
     const requiredBytes = 256 * MIB + 3 * laneBytes + repairBytes + engineBytes + 3 * 65_536;
