@@ -277,6 +277,33 @@ export class ReplacedCheck {
     await this.#changeMembers();
   }
 
+  /**
+   * A node misses new values and their renewals, and only the renewals are left in its hints.
+   * The independent draws of a round take all these steps too rarely.
+   */
+  async #evictRenewed(members: readonly string[]): Promise<void> {
+    const [deployment, clients] = [this.#deployment, this.#clients];
+    const away = [pick(this.#random, members)];
+    const others = members.filter((id) => !away.includes(id));
+    if (others.length < 2) return;
+    const forAll = (send: (via: string, key: string) => void): Promise<void> => {
+      for (const key of STRINGS) send(pick(this.#random, others), key);
+      return this.#awaitResponses();
+    };
+    await forAll((via, key) => clients.set(via, key));
+    await deployment.sleep(deployment.lagMs);
+    await this.#inject('stop', away);
+    await deployment.sleep(deployment.failoverMs);
+    await forAll((via, key) => clients.set(via, key));
+    await forAll((via, key) => clients.touch(via, key, LONG_TTL_MS));
+    await this.#flood(others);
+    // Pages that remain in the hints would evict the old values on the returning node.
+    clients.deletePages(pick(this.#random, others));
+    await this.#awaitResponses();
+    await this.#undo('stop', away);
+    await this.#settle();
+  }
+
   /** A new member gets its keys from the others, and a restart reads the data log. */
   async #changeMembers(): Promise<void> {
     const deployment = this.#deployment;
@@ -299,6 +326,7 @@ export class ReplacedCheck {
     try {
       await this.#settle();
       for (let round = 0; round < rounds; round++) await this.#runRound();
+      if (this.#happens(0.3)) await this.#evictRenewed(this.#deployment.regions[0] ?? []);
     } catch (error) {
       if (!(error instanceof QueueViolation)) throw error;
       problems.push(error.message);
