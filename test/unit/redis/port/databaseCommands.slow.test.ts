@@ -34,7 +34,7 @@ function createNode(arenas: number, call = async (): Promise<NodePage | undefine
     maxWork: () => DEFAULT_MAX_WORK,
     send(request, callback) {
       pipeline.callLocal(request, callback);
-      timers.runUntilIdle();
+      queueMicrotask(() => timers.runUntilIdle());
     },
   });
   /** `stepMs` passes between two readings of the thread's clock. */
