@@ -689,6 +689,7 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
   },
   'dead-master-resumes': {
     scenario: 'handover',
+    from: 18,
     file: 'src/cluster/masters/roleState.js',
     find: '...view.inSyncPeerIds,\n\t\t...stopping',
     replace: '...stopping',
