@@ -74,7 +74,7 @@ it('the writes of two threads reach the followers in order', async () => {
   await expectCopies();
 });
 
-it('a change of the topology waits for the entries under way, and unlinks no follower', async () => {
+it('a topology change waits for the entries under way, and unlinks no follower', async () => {
   const { fixture, node, follower, delegation, increment, waitFor, expectCopies } = await open();
   for (const lane of [1, 2]) node.durableDelaysMs.set(lane, 1_500);
   const claims = (): number[] => [0, 1].map((row) => delegation.claimOf(row));

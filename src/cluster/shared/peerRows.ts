@@ -136,7 +136,7 @@ export class PeerRows {
     return (this.#at(row) * 4 + byte) / 8;
   }
 
-  /** Records that a peer has its writes up to `round`, and those of the cache up to `cacheRound`. */
+  /** Records that a peer has all writes up to `round`, and the cache's up to `cacheRound`. */
   raiseAckedRound(row: number, round: number, cacheRound = round): void {
     if (round <= this.ackedRound(row) && cacheRound <= this.ackedCacheRound(row)) return;
     const highest = BigInt(Math.max(round, this.ackedRound(row)));

@@ -1,8 +1,8 @@
 /**
  * The pipeline stage that holds a write's response until as many owners have the write as its
- * consistency level requires. The thread's own stream normally shows that an owner has it. Otherwise
- * the owner must acknowledge the main thread's first round after the write. A session's held
- * responses stay in order; its others are delivered at once.
+ * consistency level requires. The thread's own stream normally shows that an owner has it.
+ * Otherwise the owner must acknowledge the main thread's first round after the write. A session's
+ * held responses stay in order; its others are delivered at once.
  *
  *   execute ─▶ response to a write with a level? ──no─────────────────────▶ next stage
  *                      │ yes                                                 ▲

@@ -347,7 +347,7 @@ describe('Sender and FanOut', () => {
     expect([pair.allAcked, pair.peer.get('k')]).toEqual([true, 'last']);
   });
 
-  test('acknowledge a round only after the last queued write, however far the feed has moved', () => {
+  test('acknowledge a round only after the last queued write, however far the feed is', () => {
     const pair = new Pair({ window: MIB, capacity: 32 * MIB }, 2, ['a', 'b'], 64 * MIB);
     const value = 'x'.repeat(0.6 * MIB);
     const sent: Uint8Array[] = [];
