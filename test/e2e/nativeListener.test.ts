@@ -173,7 +173,7 @@ describe.runIf(HAS_NATIVE)('the native listener', () => {
 });
 
 it.runIf(HAS_NATIVE).each(['ws', 'wss'])(
-  'large values arrive whole once the buffers have used their allowance (%s)',
+  'large values arrive whole once the buffers have used their budget (%s)',
   async (name) => {
     const tls = name === 'wss' ? { ca } : undefined;
     const flags = ['--listener', 'native', '--memory-limit', '256mb', '--max-value', '4mb'];

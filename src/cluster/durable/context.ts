@@ -8,7 +8,7 @@ import type { NodeContext } from '../replication/nodeContext.js';
 import type { Forwarder } from '../transport/forwarder.js';
 import type { PartitionLogs } from './partitionLogs.js';
 
-/** What an `EntryStream` and its followers need, on whichever thread they run. */
+/** The dependencies of an `EntryStream` and its followers, on whichever thread they run. */
 export interface StreamContext extends Omit<NodeContext, 'log' | 'sendLocal'> {
   readonly logs: PartitionLogs;
   /** Sends to the other owners over separate links, so that no batch waits behind the cache's. */
@@ -21,7 +21,7 @@ export interface StreamContext extends Omit<NodeContext, 'log' | 'sendLocal'> {
   readonly isUrgent: () => boolean;
 }
 
-/** What `Master`, `CatchUp` and `Takeover` need. Those run only on the main thread. */
+/** The dependencies of `Master`, `CatchUp` and `Takeover`, which run only on the main thread. */
 export interface DurableContext extends StreamContext, NodeContext {
   readonly pipeline: Pick<Pipeline, 'applyBatch' | 'whenLogged'>;
   /** The number of this node's arenas. */

@@ -35,7 +35,7 @@ export interface DelegatedStreamDeps
   readonly direct?: Pick<DirectOptions, 'links'> | undefined;
 }
 
-/** What a thread builds for one grant of the main thread. */
+/** The stream and reader that a thread builds for one grant of the main thread. */
 interface Grant {
   readonly number: number;
   readonly stream: EntryStream;

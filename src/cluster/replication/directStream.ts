@@ -79,7 +79,7 @@ export class DirectStream implements WriteSink {
   #left: readonly number[] | undefined;
   readonly #poller: ProgressPoller;
   readonly #waiters: { readonly positions: readonly number[]; readonly done: Confirm }[] = [];
-  /** The owners that the current turn has passed over. */
+  /** The owners that the current turn has skipped. */
   readonly #missed = new Set<DirectLink>();
   #needsFanOut = false;
 
