@@ -41,7 +41,7 @@ import {
 import { evictingOf, isWorthRestoring, type SaveTask } from '../recovery/residentFile.js';
 import { SLOT_BYTES } from '../recovery/residentSet.js';
 import { batchBytes, reserveBytes } from '../wal/diskReserve.js';
-import type { ManifestEdit, Rotation } from '../wal/manifestEdit.js';
+import type { InstallResult, ManifestEdit, Rotation } from '../wal/manifestEdit.js';
 import { RUNNING, type WalState } from '../wal/walState.js';
 import type { CompactResult, CompactTask } from './compact.js';
 import type { RelocateTask } from './relocate.js';
@@ -96,7 +96,7 @@ export interface CompactionJobs {
 export interface WalControl {
   /** Resolves to undefined if the log cannot rotate at present. */
   rotate(): Promise<Rotation | undefined>;
-  install(edit: ManifestEdit): Promise<boolean>;
+  install(edit: ManifestEdit): Promise<InstallResult>;
 }
 
 export interface CompactorDeps extends Runtime {
@@ -394,7 +394,7 @@ export class Compactor {
   }
 
   async #compactBatch(batch: Batch, manifest: Manifest, rotation: Rotation): Promise<boolean> {
-    const { folder, jobs, log, store, lane, clock, walState, logger } = this.#deps;
+    const { folder, jobs, store, lane, clock, walState, logger } = this.#deps;
     const { number, before } = rotation;
     const { files, clearVersions, maxVersion } = batch;
     const startMs = clock.monotonicMs();
@@ -414,7 +414,7 @@ export class Compactor {
     const done =
       damage === undefined &&
       !stopped &&
-      (await log.install({
+      (await this.#install({
         dropped,
         added,
         before,
@@ -435,6 +435,14 @@ export class Compactor {
     this.#recordResult(sizes.bytesDropped, sizes.bytesAdded);
     logger.info({ files: files.length, ...sizes, tookMs }, 'log compaction finished');
     return true;
+  }
+
+  /** A busy host can preempt a thread for long, which is no reason to discard the output. */
+  async #install(edit: ManifestEdit): Promise<boolean> {
+    for (;;) {
+      const result = await this.#deps.log.install(edit);
+      if (result !== 'delayed' || this.#stop[0]) return result === 'installed';
+    }
   }
 
   #recordResult(bytesDropped: number, bytesAdded: number): void {

@@ -20,7 +20,7 @@ import { systemTimers } from '../../base/timers.js';
 import { Store, type StoreHandle } from '../../store/store.js';
 import { decodeManifest, encodeManifest } from '../format/manifest.js';
 import { Locator } from '../tier/locator.js';
-import type { ManifestEdit, Rotation } from './manifestEdit.js';
+import type { InstallResult, ManifestEdit, Rotation } from './manifestEdit.js';
 import { PositionTable } from './positionTable.js';
 import { WalState } from './walState.js';
 import {
@@ -55,7 +55,7 @@ export type WalThreadMessage =
   | WalEvent
   | { readonly kind: 'ready' }
   /** Answers the oldest `rotate` or `install` that has no result yet. */
-  | { readonly kind: 'done'; readonly result: Rotation | undefined | boolean }
+  | { readonly kind: 'done'; readonly result: Rotation | undefined | InstallResult }
   /** The thread is exiting. `clean` is false if the final writes may be lost. */
   | { readonly kind: 'closed'; readonly clean: boolean };
 

@@ -27,6 +27,9 @@ export interface ManifestEdit {
   readonly bytesAdded: number;
 }
 
+/** `delayed` means that a thread has not published its write yet, and that nothing has changed. */
+export type InstallResult = 'installed' | 'delayed' | 'failed';
+
 export function applyManifestEdit(manifest: Manifest, edit: ManifestEdit): Manifest {
   const { dropped, added, before } = edit;
   const files = manifest.files.flatMap((file) => {

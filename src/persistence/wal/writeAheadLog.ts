@@ -41,7 +41,7 @@ import { continuesAfter, markAbandoned } from './abandonedLog.js';
 import { SLOW_WRITE_MS } from './appender.js';
 import { reserveBytes } from './diskReserve.js';
 import { copySpan, FeedCommit } from './feedCommit.js';
-import { applyManifestEdit, type ManifestEdit } from './manifestEdit.js';
+import { applyManifestEdit, type InstallResult, type ManifestEdit } from './manifestEdit.js';
 import type { PositionTable } from './positionTable.js';
 import { RotationOverlap } from './rotationOverlap.js';
 import {
@@ -413,7 +413,7 @@ export class WalWriter {
 
   /** Rotates regardless of the file size. Returns false if that is not possible at present. */
   forceRotate(): boolean {
-    return this.#attempt(() => {
+    return this.#attempt(false, () => {
       const { number } = this.#file;
       for (let tries = 0; tries < MAX_COMMIT_ATTEMPTS; tries++) {
         this.#commit({ forceRotate: true });
@@ -431,36 +431,36 @@ export class WalWriter {
     return number;
   }
 
-  /** Replaces a compaction's input files with its output. Returns false on failure. */
-  install(edit: ManifestEdit): boolean {
-    return this.#attempt(() => {
+  /** Replaces a compaction's input files with its output. */
+  install(edit: ManifestEdit): InstallResult {
+    return this.#attempt<InstallResult>('failed', () => {
       // The writes that superseded the dropped records must be durable first.
       for (let tries = 0; tries < MAX_COMMIT_ATTEMPTS; tries++) {
         this.#commit();
         if (this.#marks.isComplete) break;
         pause(UNPUBLISHED_RETRY_MS);
       }
-      if (!this.#marks.isComplete) return false;
+      if (!this.#marks.isComplete) return 'delayed';
       this.#sync();
       const { device, folder } = this.#deps;
       const manifest = applyManifestEdit(this.#manifest, edit);
       replaceManifest(device, folder, manifest);
       this.#manifest = manifest;
       this.#finishedBytes += edit.bytesAdded - edit.bytesDropped;
-      return true;
+      return 'installed';
     });
   }
 
-  /** Runs `work`. Returns false if the disk is full or the log has ended. */
-  #attempt(work: () => boolean): boolean {
-    if (this.failed || this.#status === FULL || this.#status === ABANDONED) return false;
+  /** Runs `work`. Returns `failure` if the disk is full or the log has ended. */
+  #attempt<T>(failure: T, work: () => T): T {
+    if (this.failed || this.#status === FULL || this.#status === ABANDONED) return failure;
     invariant(this.#syncing === undefined, 'the manifest changes between two syncs');
     return this.#locked(() => {
       try {
         return work();
       } catch (error) {
         this.#handleError(error);
-        return false;
+        return failure;
       }
     });
   }

@@ -10,7 +10,8 @@ import { replayLine, seed } from '../../../support/seed.js';
 import { byTier } from '../../../support/tier.js';
 import { FLAG, OP, STATUS } from '../../../support/wire.js';
 import { compactUntilIdle, openCompacted, recoverCopy } from '../support/compactionRig.js';
-import type { LogRig } from '../support/logRig.js';
+import { inlineCompactor, inlineWalControl } from '../support/inlineCompactor.js';
+import { LogRig, preemptDuring } from '../support/logRig.js';
 import { recoverRig } from '../support/recoveryRig.js';
 
 const FILE = 'test/unit/persistence/compaction/compaction.slow.test.ts';
@@ -44,6 +45,21 @@ test('keeps live records and places the output before the active file', async ()
   });
   for (let n = 0; n < 100; n++) expect(copy.get(`key ${n}`)).toBe(rig.get(`key ${n}`));
   for (let n = 0; n < 1000; n += 5) expect(copy.get(`once ${n}`)).toBe('kept');
+});
+
+test('installs its output after a thread that was preempted in a write has resumed', async () => {
+  const log = new LogRig({ lanes: 2, fsync: 'never' });
+  log.rig.set('key', 'old');
+  const control = inlineWalControl(log.writer);
+  let resume: (() => void) | undefined;
+  const install: typeof control.install = (edit) => {
+    if (resume === undefined) resume = preemptDuring(log, 0, () => log.rig.set('key', 'new'));
+    else resume();
+    return control.install(edit);
+  };
+  expect(await inlineCompactor(log, { log: { ...control, install } }).compact()).toBe(true);
+  expect(filesOf(log)).not.toContain(1);
+  expect((await recoverCopy(log)).get('key')).toBe('new');
 });
 
 test('a manifest edit preserves the file order', () => {

@@ -81,6 +81,21 @@ export class LogRig {
   }
 }
 
+/** Simulates a thread preempted between a write and its publication. Returns a resume function. */
+export function preemptDuring(log: LogRig, lane: number, write: () => void): () => void {
+  const words = new Uint32Array(log.rig.arena.handle.memory.buffer);
+  const core = (name: string): number => log.rig.arena.constant(name);
+  const lanesAt = words[core('H_LANES_AT') / 4] ?? 0;
+  const headAt = (lanesAt + lane * core('LANE_BYTES') + core('L_FEED_HEAD')) / 4;
+  const before = words[headAt] ?? 0;
+  write();
+  const after = words[headAt] ?? 0;
+  words[headAt] = before;
+  return () => {
+    words[headAt] = after;
+  };
+}
+
 function freshRig(options: LogRigOptions, lanes: number): Rig {
   const { memoryBytes = 16 * MIB, maxValueBytes = MIB, feedBytes = MIB } = options;
   return new Rig({ lanes, feedBytes, memoryBytes, maxValueBytes, build: 'release' });

@@ -13,7 +13,7 @@ import { replayLine, seed } from '../../../support/seed.js';
 import { STATUS } from '../../../support/wire.js';
 import { type Call, FaultyDevice } from '../support/faultyDevice.js';
 import { newFolder } from '../support/files.js';
-import { LogRig, replay } from '../support/logRig.js';
+import { LogRig, preemptDuring, replay } from '../support/logRig.js';
 
 const FILE = 'test/unit/persistence/wal/writeAheadLog.slow.test.ts';
 
@@ -365,21 +365,6 @@ test.each([
   log.writer.commit();
   expectNewest(log, keys);
 });
-
-/** Simulates a thread preempted between a write and its publication. Returns a resume function. */
-function preemptDuring(log: LogRig, lane: number, write: () => void): () => void {
-  const words = new Uint32Array(log.rig.arena.handle.memory.buffer);
-  const core = (name: string): number => log.rig.arena.constant(name);
-  const lanesAt = words[core('H_LANES_AT') / 4] ?? 0;
-  const headAt = (lanesAt + lane * core('LANE_BYTES') + core('L_FEED_HEAD')) / 4;
-  const before = words[headAt] ?? 0;
-  write();
-  const after = words[headAt] ?? 0;
-  words[headAt] = before;
-  return () => {
-    words[headAt] = after;
-  };
-}
 
 test('does not rotate while a visible write is unpublished', () => {
   const log = new LogRig({ lanes: 2, fileBytes: 1000, fsync: 'never' });
