@@ -49,7 +49,7 @@ export class Backlog {
   readonly #items = new Map<string | symbol, Item>();
   #isScheduled = false;
 
-  /** `onBusy` is told whether any invalidation is waiting. */
+  /** `onBusy` is told when the first invalidation begins to wait, and when the last has ended. */
   constructor(invalidateAll: Invalidation, onBusy: (isBusy: boolean) => void = ignore) {
     this.#invalidateAll = invalidateAll;
     this.#onBusy = onBusy;
@@ -86,9 +86,10 @@ export class Backlog {
   }
 
   #schedule(failures: number): void {
-    this.#isScheduled = this.#items.size > 0;
-    this.#onBusy(this.#isScheduled);
-    if (!this.#isScheduled) return;
+    const isBusy = this.#items.size > 0;
+    if (isBusy !== this.#isScheduled) this.#onBusy(isBusy);
+    this.#isScheduled = isBusy;
+    if (!isBusy) return;
     const repeat = async (): Promise<void> =>
       this.#schedule((await this.#drain()) ? 0 : failures + 1);
     systemTimers.after(backoffMs(failures, MIN_DELAY_MS, MAX_DELAY_MS), repeat).unref();

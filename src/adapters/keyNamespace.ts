@@ -8,6 +8,7 @@
  */
 import { ignore } from '../base/ignore.js';
 import type { Client } from '../client/client.js';
+import { DELAY_CLOSE } from '../client/delayClose.js';
 import type { SetOptions } from '../protocol/apiTypes.js';
 import { checkOptions } from '../protocol/arguments.js';
 import { InvalidArgumentError } from '../protocol/errors.js';
@@ -56,11 +57,9 @@ export class KeyNamespace {
   readonly #backlogs: Backlogs;
   readonly #ownBacklog: Backlog = new Backlog(
     () => this.#deleteAll(),
-    (isBusy) =>
-      isBusy
-        ? this.#backlogs.set(this.prefix, this.#ownBacklog)
-        : this.#backlogs.delete(this.prefix),
+    (isBusy) => (isBusy ? this.#onBacklogBusy() : this.#onBacklogEmpty()),
   );
+  #endCloseDelay: () => void = ignore;
 
   constructor(client: Client, prefix: string, backlogs: Backlogs) {
     this.client = client;
@@ -71,6 +70,17 @@ export class KeyNamespace {
   /** All adapters with one client and prefix share it, so that none serves what another removed. */
   get backlog(): Backlog {
     return this.#backlogs.get(this.prefix) ?? this.#ownBacklog;
+  }
+
+  /** A client that closed at once would leave the old values for other processes to read. */
+  #onBacklogBusy(): void {
+    this.#backlogs.set(this.prefix, this.#ownBacklog);
+    this.client[DELAY_CLOSE](new Promise((resolve) => (this.#endCloseDelay = resolve)));
+  }
+
+  #onBacklogEmpty(): void {
+    this.#backlogs.delete(this.prefix);
+    this.#endCloseDelay();
   }
 
   key(name: string): string {

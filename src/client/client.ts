@@ -22,6 +22,7 @@ import { AT_MOST_ONCE, IDEMPOTENT } from './calls/call.js';
 import type { ReadYourWritesSession } from './calls/readYourWrites.js';
 import type { CommandArgument, CommandOptions } from './calls/redisCall.js';
 import type { CommandReply } from './calls/redisReply.js';
+import { DELAY_CLOSE } from './delayClose.js';
 import { Keyspace } from './keyspace.js';
 import { acquireLock, type Lock, type LockOptions } from './lock.js';
 import { type CallOptions, type ClientOptions, timeoutOf } from './options.js';
@@ -212,6 +213,13 @@ export class Client<V = unknown> extends Keyspace<V> {
    */
   close(options?: CloseOptions): Promise<void> {
     return this.#shared.close(Math.min(options?.drainMs ?? DEFAULT_DRAIN_MS, MAX_TIMER_MS));
+  }
+
+  /** For adapters: `close` treats `work` as a pending call, and still accepts calls meanwhile. */
+  [DELAY_CLOSE](work: Promise<void>): void {
+    const { closeDelays } = this.#shared;
+    closeDelays.add(work);
+    void work.then(() => closeDelays.delete(work));
   }
 
   /** Supports `await using`: closes the client at the end of the block. */

@@ -29,6 +29,8 @@ export class Shared {
   readonly lockDeps: LockDeps;
   readonly timers: SharedTimers;
   readonly held: HeldWrites;
+  /** Each resolves when an adapter has repeated the invalidations that failed. */
+  readonly closeDelays = new Set<Promise<void>>();
   readonly flights = new Flights();
   readonly pendingSnapshots: PendingSnapshots = new SlotTable();
   /** By the name of the namespace; '' for the client's own calls. */
@@ -67,9 +69,9 @@ export class Shared {
     return this.#pubSub;
   }
 
-  /** Held writes are pending calls too, but they need further requests before they are sent. */
+  /** Held writes and `closeDelays` are pending calls too, but they need further requests. */
   close(drainMs: number): Promise<void> {
-    if (this.held.isEmpty) return this.#close(drainMs);
+    if (this.held.isEmpty && this.closeDelays.size === 0) return this.#close(drainMs);
     const { clock, timers } = this.context;
     const endMs = clock.monotonicMs() + drainMs;
     return new Promise((resolve) => {
@@ -78,7 +80,7 @@ export class Shared {
         resolve(this.#close(Math.max(0, endMs - clock.monotonicMs())));
       };
       const timer = timers.after(drainMs, close);
-      void this.held.whenSent().then(close);
+      void Promise.all([this.held.whenSent(), ...this.closeDelays]).then(close);
     });
   }
 

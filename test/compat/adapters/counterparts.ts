@@ -239,6 +239,19 @@ function itRemovesAfterAnOutage(servers: Servers, open: Open): void {
     expect(outcomes).toEqual({ orlop: undefined, redis: undefined });
   });
 
+  it.each(['remove', 'clear'] as const)('repeats a failed %s before it closes', async (change) => {
+    const link = await openLink(servers.orlopPort);
+    const client = await servers.connect(link.port);
+    const values = open(orlopStores(client));
+    await values.set('old');
+    await link.cut();
+    await values[change]().catch(ignore);
+    const closing = client.close({ drainMs: 30_000 });
+    link.restore();
+    await closing;
+    expect(await open(orlopStores(await servers.connect())).get()).toBeUndefined();
+  });
+
   it.each(['remove', 'clear'] as const)('shares a failed %s with other stores', async (change) => {
     const { client, fail } = await servers.connectUnreliably();
     const [one, other] = [open(orlopStores(client)), open(orlopStores(client))];
