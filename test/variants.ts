@@ -36,6 +36,7 @@ export const VARIANT_FILES: Readonly<Record<string, string>> = {
   'e2e/persistence/uncleanShutdown': 'faults/crash/crash',
 
   // On real nodes, what the simulator checks with the same code.
+  'compat/hugeCollections': 'sim/durable',
   'e2e/replication/defaultLevel': 'sim/defaultLevel',
   'e2e/cluster/bootstrapExpect': 'sim/bootstrap',
   'e2e/collections': 'sim/edits',
