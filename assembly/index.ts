@@ -137,7 +137,7 @@ export {
   countKeysWithWrites,
 } from "./redis/runner";
 export { setEditLocks } from "./redis/editLocks";
-export { serveForeignKey } from "./redis/foreignKeyServer";
+export { serveForeignKey } from "./redis/foreignResponse";
 export { serveForeignTree } from "./redis/elements";
 export { receive, send } from "./redis/arenas";
 export { endStoring } from "./redis/commit";

@@ -1,6 +1,6 @@
 /**
  * The requests by which a command uses a *foreign* key, one of another arena. `keyspace.ts` sends
- * them, and that arena's instance serves them (`foreignKeyServer.ts`). The key and the response are
+ * them, and that arena's instance serves them (`foreignResponse.ts`). The key and the response are
  * in W_FOREIGN, and values travel in scratch space.
  */
 import { scratchEnd } from "../commands/collectionAccess";

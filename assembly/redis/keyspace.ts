@@ -736,7 +736,7 @@ function ask(operation: u32, option: u32, at: u32, bytes: u32, expiry: u64): voi
 }
 
 /**
- * Runs an operation on the key in W_FOREIGN, for `foreignKeyServer.ts` only. It checks no
+ * Runs an operation on the key in W_FOREIGN, for `foreignResponse.ts` only. It checks no
  * permission, because the command's own arena has done that.
  */
 @inline
