@@ -48,16 +48,11 @@ const VARIANTS = {
   join: field.struct({ member: sender, dissolved: field.flag, cluster: field.hex64 }),
 };
 export const KINDS = Object.keys(VARIANTS);
-const wire = field.union('kind', VARIANTS);
+export const messageCodec = field.union('kind', VARIANTS);
 
-export type Message = field.ValueOf<typeof wire>;
+export type Message = field.ValueOf<typeof messageCodec>;
 export type MessageOf<Kind extends Message['kind']> = Extract<Message, { readonly kind: Kind }>;
 
 export function encodeMessage(message: Message): Uint8Array<ArrayBuffer> {
-  return field.encode(wire, message);
-}
-
-/** Throws `FormatError` for malformed input. */
-export function decodeMessage(bytes: Uint8Array): Message {
-  return field.decode(wire, bytes);
+  return field.encode(messageCodec, message);
 }

@@ -6,6 +6,7 @@
  * can no longer keep its Paxos promises.
  */
 import { unsupportedVersionError } from '../../base/clusterVersion.js';
+import { decodeIfValid } from '../../base/fieldCodec.js';
 import { tryDecode } from '../../base/fields.js';
 import type { Runtime } from '../../base/runtime.js';
 import type { Timer } from '../../base/timers.js';
@@ -26,7 +27,7 @@ import {
   isVoter,
 } from './consensusState.js';
 import { decodeHardState, emptyHardState, encodeHardState, isDissolved } from './hardState.js';
-import { decodeMessage, encodeMessage, type Message } from './message.js';
+import { encodeMessage, type Message, messageCodec } from './message.js';
 
 /** The hard state could not be saved on a full or hung disk; a later save may succeed. */
 export class StateStoreFullError extends Error {
@@ -134,7 +135,7 @@ export class MetadataService {
   start(): void {
     const { rpc, mayAdmit } = this.#deps;
     rpc.serve(RPC_TOPICS.metadata, (id, body, reply) => {
-      const message = tryDecodeMessage(body);
+      const message = decodeIfValid(messageCodec, body);
       if (message === undefined) return;
       if (message.kind === 'join' && !this.isDissolved && mayAdmit?.(id) === false) return;
       this.#enqueue({ event: { kind: 'message', from: id, message }, requester: { id, reply } });
@@ -214,7 +215,7 @@ export class MetadataService {
     const { cluster, version } = current;
     const request = encodeMessage({ kind: 'fetch', cluster, version: version - 1 });
     rpc.request(peer, RPC_TOPICS.metadata, request, RPC_TIMEOUT_MS, (response) => {
-      const message = response && tryDecodeMessage(response);
+      const message = decodeIfValid(messageCodec, response);
       if (message?.kind === 'learned' && message.topology.cluster === cluster) onConfirmed();
     });
   }
@@ -371,7 +372,7 @@ export class MetadataService {
     const { rpc, clock } = this.#deps;
     const startMs = clock.monotonicMs();
     rpc.request(to, RPC_TOPICS.metadata, encodeMessage(message), RPC_TIMEOUT_MS, (response) => {
-      const decoded = response === undefined ? undefined : tryDecodeMessage(response);
+      const decoded = decodeIfValid(messageCodec, response);
       if (decoded?.kind === 'promised' && this.#state.attempt) this.#onStep(startMs);
       if (decoded !== undefined)
         this.#enqueue({ event: { kind: 'message', from: to, message: decoded } });
@@ -382,9 +383,4 @@ export class MetadataService {
 function versionError(self: Member, topology: Topology): Error {
   const subject = `the cluster ${topology.name}`;
   return unsupportedVersionError(subject, clusterVersionOf(topology), versionsOf(self));
-}
-
-/** Returns undefined for malformed input. */
-function tryDecodeMessage(bytes: Uint8Array): Message | undefined {
-  return tryDecode(() => decodeMessage(bytes));
 }

@@ -4,6 +4,7 @@
  * checked for safety. Messages and hard state pass through their real encodings. A mutant is a
  * known bug injected between the production state machine and the simulation.
  */
+import { decode } from '../../../../src/base/fieldCodec.js';
 import type { Random } from '../../../../src/base/random.js';
 import { consensusStep } from '../../../../src/cluster/metadata/consensus.js';
 import {
@@ -20,9 +21,9 @@ import {
   type HardState,
 } from '../../../../src/cluster/metadata/hardState.js';
 import {
-  decodeMessage,
   encodeMessage,
   type Message,
+  messageCodec,
 } from '../../../../src/cluster/metadata/message.js';
 import { createBootstrap } from '../../../../src/topology/bootstrap.js';
 import { applyChange, type Change, ChangeError } from '../../../../src/topology/change.js';
@@ -208,7 +209,7 @@ export class ConsensusWorld {
   #deliver({ from, to, bytes }: Envelope): void {
     const host = this.hosts.find(({ id, address }) => id === to || address === to);
     if (host?.state === undefined) return;
-    const sent = decodeMessage(bytes);
+    const sent = decode(messageCodec, bytes);
     const message = this.#mutant.arriving?.(sent, host.state) ?? sent;
     host.state = this.#mutant.before?.(host.state, message, from) ?? host.state;
     this.fired.steps += 1;

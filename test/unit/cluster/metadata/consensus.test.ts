@@ -1,5 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
+import { decode } from '../../../../src/base/fieldCodec.js';
 import { FormatError } from '../../../../src/base/fields.js';
 import { UnsupportedFormatError } from '../../../../src/base/unsupportedFormat.js';
 import { consensusStep } from '../../../../src/cluster/metadata/consensus.js';
@@ -16,13 +17,15 @@ import {
   type HardState,
 } from '../../../../src/cluster/metadata/hardState.js';
 import {
-  decodeMessage,
   encodeMessage,
   type Message,
+  messageCodec,
 } from '../../../../src/cluster/metadata/message.js';
 import { createBootstrap } from '../../../../src/topology/bootstrap.js';
 import { applyChange } from '../../../../src/topology/change.js';
 import { firstTopology, member } from '../support/clusters.js';
+
+const decodeMessage = (bytes: Uint8Array) => decode(messageCodec, bytes);
 
 const SETTINGS = {
   name: 'test',

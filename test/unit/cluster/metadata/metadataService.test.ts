@@ -1,7 +1,8 @@
 import { describe, expect, test } from 'vitest';
+import { decode } from '../../../../src/base/fieldCodec.js';
 import { seededRandom } from '../../../../src/base/random.js';
 import type { Timer, Timers } from '../../../../src/base/timers.js';
-import { decodeMessage } from '../../../../src/cluster/metadata/message.js';
+import { messageCodec } from '../../../../src/cluster/metadata/message.js';
 import {
   type HardStateStore,
   MetadataService,
@@ -236,7 +237,8 @@ describe('MetadataService', () => {
     const node = new TestNode(network, 'a', ['a', 'b'], store, 1);
     const prepared: number[] = [];
     network.services.set('b', (_, body) => {
-      if (['prepare', 'accept'].includes(decodeMessage(body).kind)) prepared.push(store.saves);
+      if (['prepare', 'accept'].includes(decode(messageCodec, body).kind))
+        prepared.push(store.saves);
     });
     network.run(3000);
     expect(prepared.length).toBeGreaterThan(0);

@@ -43,6 +43,8 @@ import {
 } from './fixtures.js';
 import { type Format, sample, samples } from './golden.js';
 
+const decodeMetadata = (bytes: Uint8Array) => decode(metadata.messageCodec, bytes);
+
 const WITH_VERSIONS = { ...MEMBER_B, versions: { lowest: 1, highest: 2 } };
 const FIRST_RANGE = { id: 0, from: bytesOf('') };
 
@@ -137,7 +139,7 @@ export const CLUSTER_FORMATS: readonly Format[] = [
   {
     name: 'metadata-messages',
     kinds: metadata.KINDS,
-    samples: samples(metadata.encodeMessage, metadata.decodeMessage, {
+    samples: samples(metadata.encodeMessage, decodeMetadata, {
       prepare: { kind: 'prepare', instance, ballot },
       accept: { kind: 'accept', instance, ballot, value },
       promised: { kind: 'promised', instance, member: MEMBER_B, ballot, accepted: undefined },
