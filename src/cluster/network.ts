@@ -6,11 +6,12 @@ import { InputError } from '../base/errors.js';
 import { endpointOf } from '../base/hosts.js';
 import type { Logger } from '../base/logger.js';
 import { systemRandom } from '../base/random.js';
-import { type Runtime, systemRuntime } from '../base/runtime.js';
+import { systemRuntime } from '../base/runtime.js';
 import { systemTimers, type Timer } from '../base/timers.js';
 import { VERSION } from '../base/version.js';
 import { bindHost, isLoopback } from '../config/bindAddress.js';
 import type { Config } from '../config/config.js';
+import { parseKeys } from '../config/keys.js';
 import type { SharedState } from '../pipeline/sharedState.js';
 import type { ClusterView } from '../topology/view.js';
 import { advertisedAddress, type NodeAddress } from './discovery/advertisedAddress.js';
@@ -26,6 +27,7 @@ import { loadProvider } from './discovery/loadProvider.js';
 import { ResolvingChannel } from './discovery/resolvingChannel.js';
 import { Gossip } from './membership/gossip.js';
 import { endpointOfMember, type MemberState } from './membership/member.js';
+import type { ControllerSetupDeps } from './metadata/controllerSetup.js';
 import { peekNodeName, savedNodeName } from './metadata/controllerSetup.js';
 import { watchForOlderPeers } from './olderPeers.js';
 import type { SharedClusterState } from './sharedClusterState.js';
@@ -37,11 +39,8 @@ import { PlainChannel } from './transport/plainChannel.js';
 import { throttledErrorLogger } from './transport/throttledLogger.js';
 import { openUdp, type UdpSocket } from './transport/udp.js';
 
-export interface NetworkOptions {
-  readonly config: Config;
-  readonly runtime: Runtime;
-  readonly log: Logger;
-  readonly view: ClusterView;
+export interface NetworkOptions
+  extends Pick<ControllerSetupDeps, 'config' | 'runtime' | 'log' | 'view'> {
   readonly clusterState: SharedClusterState;
   readonly sharedState: SharedState;
   /** The client port. */
@@ -122,14 +121,12 @@ function openChannel(
     return { channel: new PlainChannel(socket, cluster, bootId), watch: undefined };
   }
   const keyring = new GossipKeyring(keys, cluster);
-  const changed = (keys: readonly Uint8Array[]): void => {
+  const onChange = (keys: readonly Uint8Array[]): void => {
     keyring.replace(keys);
     clusterState.credentials.keys?.replace(keys);
   };
-  const watch =
-    keyFile === undefined
-      ? undefined
-      : watchKeys(keyFile, { log, timers: systemTimers, onChange: changed });
+  const deps = { log, timers: systemTimers, description: 'cluster keys', parse: parseKeys };
+  const watch = keyFile === undefined ? undefined : watchKeys(keyFile, { ...deps, onChange });
   const channelDeps = { datagrams: socket, keyring, cluster, bootId, ...systemRuntime };
   return { channel: new EncryptedChannel(channelDeps), watch };
 }

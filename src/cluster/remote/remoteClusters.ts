@@ -2,13 +2,12 @@
 import type { Timer } from '../../base/timers.js';
 import { TokenBucket } from '../../base/tokenBucket.js';
 import type { Config } from '../../config/config.js';
-import { readSecretFile } from '../../config/readFile.js';
 import { parseRemoteKeys } from '../../config/remoteSettings.js';
 import { type Device, systemDevice } from '../../persistence/disk/device.js';
 import { writeBehindDevice } from '../../persistence/disk/writeBehind.js';
-import { watchFiles } from '../../security/fileWatch.js';
 import type { FeedReader } from '../../store/feedReader.js';
 import type { NodeContext } from '../replication/nodeContext.js';
+import { watchKeys } from '../transport/keyWatch.js';
 import { LinkKeyring } from '../transport/linkKeyring.js';
 import { createWebSocketLink, type LinkFactory } from '../transport/peerLink.js';
 import { RemoteCluster, type RemoteClusterDeps, type RemoteReport } from './remoteCluster.js';
@@ -84,14 +83,12 @@ export class RemoteClusters {
 
   #watchKeys(file: string): Timer {
     const { log, timers } = this.#deps;
-    const reload = (): void => {
-      const keys = parseRemoteKeys(readSecretFile(file));
-      if (keys === undefined) throw new Error('invalid key file');
+    const onChange = (keys: Map<string, Uint8Array>): void => {
       this.#keys = keys;
       this.#rekey();
     };
     const description = 'remote cluster keys';
-    return watchFiles([file], { description, log, timers, reload, read: readSecretFile });
+    return watchKeys(file, { description, log, timers, parse: parseRemoteKeys, onChange });
   }
 
   /** Queues the feed's current record, a local write. `nowMs` is Unix time. */
