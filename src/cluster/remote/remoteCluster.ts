@@ -14,7 +14,7 @@ import type { RemoteState } from '../../protocol/remoteStates.js';
 import { STATUS } from '../../protocol/status.js';
 import type { FeedReader } from '../../store/feedReader.js';
 import type { Store } from '../../store/store.js';
-import { type Member, membersOf, type Topology } from '../../topology/topology.js';
+import { idsOf, type Member, membersOf, type Topology } from '../../topology/topology.js';
 import { ClusterView } from '../../topology/view.js';
 import { throttledWarning } from '../discovery/provider.js';
 import { isAmong, selectByOwners } from '../repair/keySelection.js';
@@ -216,9 +216,7 @@ export class RemoteCluster {
   }
 
   #ownerIdsOf(key: Uint8Array): string[] {
-    return [
-      ...new Set(this.#remoteView.groupsOf(key).flatMap((group) => group.map(({ id }) => id))),
-    ];
+    return idsOf(this.#remoteView.route(key));
   }
 
   /**

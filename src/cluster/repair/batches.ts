@@ -70,7 +70,7 @@ export function requestSenderOf(sendBatch: SendBatch): SendRequest {
   };
 }
 
-function countRequests(frame: Uint8Array): number {
+export function countRequests(frame: Uint8Array): number {
   let count = 0;
   for (let at = 0; at < frame.length; at += u32At(frame, at + wire.SIZE_AT)) count++;
   return count;

@@ -34,6 +34,7 @@ import {
 } from '../../../protocol/wire.js';
 import { MIN_SPARE_BYTES, spareWriters } from '../../../sockets/spareWriters.js';
 import type { Member } from '../../../topology/topology.js';
+import { countRequests } from '../../repair/batches.js';
 import type { PendingRequest } from '../../transport/forwarder.js';
 import type { RequestBatch } from '../../transport/pendingBatch.js';
 import type { RecentWrites } from '../delivery/recentWrites.js';
@@ -183,9 +184,7 @@ class RelayedBatch implements RequestBatch {
     this.position = position;
     this.frame = frame;
     this.deadlineMs = nowMs + DEFAULT_TIMEOUT_MS;
-    let count = 0;
-    for (let at = 0; at < frame.length; at += u32At(frame, at)) count++;
-    this.count = count;
+    this.count = countRequests(frame);
   }
 
   onResponse(index: number, response: ResponseReader | undefined): void {
