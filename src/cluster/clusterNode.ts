@@ -8,11 +8,8 @@
  */
 
 import { ALL_DATABASES } from '../base/databases.js';
-import type { Pipeline } from '../pipeline/pipeline.js';
 import type { SendRequest } from '../pipeline/scan.js';
 import type { SharedState } from '../pipeline/sharedState.js';
-import type { StoreLane } from '../store/lane.js';
-import type { Store } from '../store/store.js';
 import type { ClusterView } from '../topology/view.js';
 import { DataPlane, type DataPlaneDeps, type ReplicationFiles } from './dataPlane.js';
 import { Failover } from './masters/failover.js';
@@ -97,10 +94,7 @@ export interface ClusterOptions
     Pick<ControllerSetupDeps, 'config' | 'runtime' | 'log' | 'view' | 'hardStateStore'>,
     Pick<DataPlaneDeps, 'dataLog' | 'isEmpty' | 'beforeRelease' | 'createRemotes' | 'makeLink'> {
   /** The main thread. */
-  readonly thread: {
-    readonly store: Store;
-    readonly lane: StoreLane;
-    readonly pipeline: Pipeline;
+  readonly thread: Pick<DataPlaneDeps, 'store' | 'lane' | 'pipeline'> & {
     readonly forwarder: Forwarder | undefined;
     readonly sharedState: SharedState;
   };

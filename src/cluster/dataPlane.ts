@@ -12,7 +12,6 @@ import { DataKeys } from '../persistence/disk/encryption.js';
 import { failFastDevice, writeBehindDevice } from '../persistence/disk/writeBehind.js';
 import type { Pipeline } from '../pipeline/pipeline.js';
 import type { StoreLane } from '../store/lane.js';
-import type { Store } from '../store/store.js';
 import { membersOf, type Topology } from '../topology/topology.js';
 import { highestCommonVersion } from '../topology/versions.js';
 import { DurableReplication, type DurableReplicationDeps } from './durable/durableReplication.js';
@@ -64,13 +63,15 @@ export interface ReplicationFiles
 
 export interface DataPlaneDeps
   extends ReplicationFiles,
-    Pick<ReplicatorDeps, keyof NodeContext | 'credentials' | 'makeLink' | 'limits'>,
+    Pick<
+      ReplicatorDeps,
+      keyof NodeContext | 'store' | 'credentials' | 'makeLink' | 'limits' | 'beforeRelease'
+    >,
     Pick<RepairSchedulerDeps, 'links' | 'isEmpty' | 'failureTimeoutMs'>,
     Pick<
       DurableReplicationDeps,
       'rpc' | 'positions' | 'propose' | 'migrationRate' | 'topologyVersion' | 'hasUnsavedTopology'
     > {
-  readonly store: Store;
   readonly clusterClear: ClusterClear;
   readonly dataLog?:
     | Pick<DataLog, 'hasDroppedClears' | 'walState' | 'hasSkippedRecords'>
@@ -80,8 +81,6 @@ export interface DataPlaneDeps
   readonly pipeline: Pipeline;
   readonly forwarder: Forwarder;
   readonly callLocalFrame: CallLocalFrame;
-  /** Called before the records of a feed are freed, for the change stream. */
-  readonly beforeRelease?: (feedIndex: number) => void;
   /** The hints' share of the process budget. */
   readonly hintMemoryBytes: number;
   /** Absent without remote clusters. */

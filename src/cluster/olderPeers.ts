@@ -3,11 +3,10 @@
  * messages between peers, but the same cluster versions and the same name, 0.1.0. So only a probe
  * tells them apart: they report on their migration, but do not know the RPC topic of links.
  */
-import { type Clock, systemClock } from '../base/clock.js';
+import { systemClock } from '../base/clock.js';
 import { InputError } from '../base/errors.js';
 import { tryDecode } from '../base/fields.js';
 import { ignore } from '../base/ignore.js';
-import type { Logger } from '../base/logger.js';
 import { systemRuntime } from '../base/runtime.js';
 import { VERSION } from '../base/version.js';
 import { bindHost } from '../config/bindAddress.js';
@@ -17,9 +16,9 @@ import { versionsOf } from '../topology/versions.js';
 import { systemResolve } from './discovery/dns.js';
 import { ResolvingChannel } from './discovery/resolvingChannel.js';
 import { DualChannel } from './membership/dualChannel.js';
-import type { Gossip } from './membership/gossip.js';
 import { endpointOfMember } from './membership/member.js';
 import { readMessages } from './membership/message.js';
+import type { NameConflictDeps } from './membership/nameConflict.js';
 import { Overload } from './membership/overload.js';
 import { UdpRpc } from './membership/udpRpc.js';
 import { peekHardState } from './metadata/controllerSetup.js';
@@ -63,12 +62,7 @@ function refusalOf(id: string): InputError {
   );
 }
 
-export interface OlderPeersDeps {
-  readonly gossip: Gossip;
-  readonly clock: Clock;
-  readonly log: Logger;
-  readonly onFatal: (error: InputError) => void;
-}
+export type OlderPeersDeps = Omit<NameConflictDeps, 'adminRpc'>;
 
 /** Probes the members that gossip finds. This covers the nodes without a saved cluster. */
 export function watchForOlderPeers({ gossip, clock, log, onFatal }: OlderPeersDeps): void {

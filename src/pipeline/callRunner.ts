@@ -1,17 +1,14 @@
 /** The pipeline's view of the runner of CALLs. `src/node/` injects that of `src/redis/calls/`. */
-import type { Clock } from '../base/clock.js';
-import type { Timers } from '../base/timers.js';
 import type { WorkLimits } from '../base/workBudget.js';
 import type { Origin, Rule } from '../security/audit.js';
 import type { StoreLane } from '../store/lane.js';
 import type { Store } from '../store/store.js';
 import type { ClusterView } from '../topology/view.js';
-import type { Executor, LogLink } from './executor.js';
+import type { Executor, ExecutorDeps } from './executor.js';
 import type { RequestMonitor } from './monitoring/requestMonitor.js';
 import type { ScriptCacheLink } from './scriptCacheLink.js';
 import type { FrameQueue } from './sessions/frameQueue.js';
 import type { Session } from './sessions/session.js';
-import type { ThreadCounters } from './sharedState.js';
 import type { Stage } from './stage.js';
 
 /** The thread's part of pub/sub. */
@@ -43,13 +40,11 @@ export type CallView = Pick<
 /** Counts and audits a refusal. `action` is the name of the command. */
 export type RecordRefusal = (rule: Rule, origin: Origin, action: string) => void;
 
-export interface CallRunnerDeps extends EngineOptions {
+export interface CallRunnerDeps
+  extends EngineOptions,
+    Pick<ExecutorDeps, 'clock' | 'timers' | 'log' | 'counters'> {
   readonly executor: Executor;
   readonly view: CallView;
-  readonly clock: Clock;
-  readonly timers: Timers;
-  readonly log: LogLink | undefined;
-  readonly counters: ThreadCounters;
   /** See `SharedState.hasBusyThread`. */
   readonly isNodeBusy?: (() => boolean) | undefined;
   readonly onCalled: NonNullable<Stage['called']>;

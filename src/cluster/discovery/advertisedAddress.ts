@@ -2,13 +2,10 @@
 import { type NetworkInterfaceInfo, networkInterfaces } from 'node:os';
 import { endpointOf, isWildcard } from '../../base/hosts.js';
 import type { ClusterConfig } from '../../config/config.js';
+import type { Member } from '../../topology/topology.js';
 
 /** A host with its TCP and UDP port. */
-export interface NodeAddress {
-  readonly host: string;
-  readonly port: number;
-  readonly gossipPort: number;
-}
+export type NodeAddress = Pick<Member, 'host' | 'port' | 'gossipPort'>;
 
 type Interface = Pick<NetworkInterfaceInfo, 'address' | 'family' | 'internal'>;
 

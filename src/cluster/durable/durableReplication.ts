@@ -35,7 +35,7 @@ import { RPC_TOPICS, type Rpc } from '../transport/rpc.js';
 import type { DurableContext } from './context.js';
 import { CutReader } from './cutReader.js';
 import { Delegator } from './delegator.js';
-import { type DurableStatus, durableStatusOf } from './durableStatus.js';
+import { type DurableStatus, durableStatusOf, type TermState } from './durableStatus.js';
 import { Master } from './master.js';
 import { restorationCodec } from './messages.js';
 import { PartitionLogs } from './partitionLogs.js';
@@ -68,14 +68,12 @@ export interface DurableReplicationDeps
  * This node's progress under one topology version, which is not the term of a position. Times are
  * on the monotonic clock.
  */
-interface Term {
+interface Term extends TermState {
   readonly topology: Topology;
   readonly digest: string;
   readonly databases: number;
   readonly sets: ReadonlyMap<number, ReplicaSet>;
   readonly distinctSets: readonly ReplicaSet[];
-  /** The part of `sets` of which this node is the master. */
-  readonly own: ReadonlyMap<number, ReplicaSet>;
   readonly startMs: number;
   /** The first round that began after all threads had the topology. */
   firstRound: number | undefined;
@@ -87,10 +85,6 @@ interface Term {
   readonly settledPeers: Map<string, boolean>;
   readonly promises: Map<string, boolean>;
   takeovers: number;
-  /** The nodes that have answered the last takeover that has ended. */
-  answered: ReadonlySet<string>;
-  /** Whether that takeover has failed on a value that is too large for this node. */
-  isTooLarge: boolean;
   /** When the next takeover may start. Infinity while one is running. */
   takeoverAtMs: number;
 }

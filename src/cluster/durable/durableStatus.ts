@@ -19,10 +19,13 @@ export interface DurableStatus {
   readonly issue: string | undefined;
 }
 
-interface TermState {
+export interface TermState {
+  /** The replica sets of which this node is the master. */
   readonly own: ReadonlyMap<number, ReplicaSet>;
-  readonly answered: ReadonlySet<string>;
-  readonly isTooLarge: boolean;
+  /** The nodes that have answered the last takeover that has ended. */
+  answered: ReadonlySet<string>;
+  /** Whether that takeover has failed on a value that is too large for this node. */
+  isTooLarge: boolean;
 }
 
 const TOO_LARGE = 'a value exceeds its max-value and its spare memory';

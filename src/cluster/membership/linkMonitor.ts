@@ -23,19 +23,17 @@ import { FAILURE_TIMEOUT_MS } from '../../config/config.js';
 import { type Member, NO_DIGEST } from '../../topology/topology.js';
 import type { ClusterView } from '../../topology/view.js';
 import { ControlLink, type LinkDatagram } from '../transport/controlLink.js';
-import type { PeerCredentials } from '../transport/peerCredentials.js';
-import { createWebSocketLink, type LinkFactory } from '../transport/peerLink.js';
+import type { ForwarderDeps } from '../transport/forwarder.js';
+import { createWebSocketLink } from '../transport/peerLink.js';
 import { RPC_TOPICS } from '../transport/rpc.js';
 import type { GossipLinks } from './dualChannel.js';
 import type { Gossip } from './gossip.js';
 import { endpointOfMember, isPresent } from './member.js';
 import { sample } from './prober.js';
 
-export interface LinkMonitorDeps extends Runtime {
+export interface LinkMonitorDeps extends Runtime, Pick<ForwarderDeps, 'credentials' | 'makeLink'> {
   readonly view: ClusterView;
   readonly log: Logger;
-  readonly credentials: PeerCredentials;
-  readonly makeLink?: LinkFactory | undefined;
   /** Whether the link for replication to a member is up. */
   readonly isReplicating: (id: string) => boolean;
   /** See `SharedState.hasBusyThread`. */

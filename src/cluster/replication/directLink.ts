@@ -3,7 +3,6 @@
  * responses that the peer owes.
  */
 
-import type { Runtime } from '../../base/runtime.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { FIRST_ERROR, STATUS } from '../../protocol/status.js';
@@ -12,15 +11,14 @@ import { STREAM_SUFFIX } from '../../security/principal.js';
 import type { Member } from '../../topology/topology.js';
 import type { ClusterView } from '../../topology/view.js';
 import type { ReplicationProgress } from '../shared/replicationProgress.js';
-import type { PeerCredentials } from '../transport/peerCredentials.js';
-import { createWebSocketLink, type Link, type LinkFactory } from '../transport/peerLink.js';
+import type { ForwarderDeps } from '../transport/forwarder.js';
+import { createWebSocketLink, type Link } from '../transport/peerLink.js';
 import { hurryFence } from './epochFence.js';
 
-export interface DirectLinkDeps extends Pick<Runtime, 'timers' | 'random'> {
+export interface DirectLinkDeps
+  extends Pick<ForwarderDeps, 'timers' | 'random' | 'credentials' | 'makeLink'> {
   readonly view: ClusterView;
   readonly progress: Pick<ReplicationProgress, 'peers'>;
-  readonly credentials: PeerCredentials;
-  readonly makeLink?: LinkFactory | undefined;
   /** The peer has responded, and has applied all of those writes. */
   readonly onApplied: () => void;
   /** The peer has refused a write, or the responses that it owed will not come. */

@@ -15,17 +15,13 @@
  * A write at `quorum` or `all` takes the same way, and its thread counts the responses itself.
  */
 
-import type { Clock } from '../../base/clock.js';
 import { databaseOf, isInMask } from '../../base/databases.js';
 import { ignore } from '../../base/ignore.js';
-import type { Timers } from '../../base/timers.js';
 import type { Confirm } from '../../pipeline/stage.js';
 import type { WriteSink } from '../../pipeline/stages/handOver.js';
 import { STATUS } from '../../protocol/status.js';
 import type { FeedReader } from '../../store/feedReader.js';
-import type { ClusterView } from '../../topology/view.js';
 import { hasReached } from '../shared/feedShares.js';
-import type { ReplicationProgress } from '../shared/replicationProgress.js';
 import {
   DIRECT_FRAME_BYTES,
   DirectLink,
@@ -34,17 +30,15 @@ import {
   type Turn,
 } from './directLink.js';
 import { unhurriedFenceOf } from './epochFence.js';
+import type { NodeContext } from './nodeContext.js';
 import { OwnerRoutes } from './ownerRoutes.js';
 import { ProgressPoller } from './progressPoller.js';
 import { encodeReplicatedWrite } from './replicatedWrite.js';
 
 export type DirectLinks = Omit<DirectLinkDeps, 'view' | 'progress' | 'onApplied' | 'onFailure'>;
 
-export interface DirectStreamDeps {
-  readonly view: ClusterView;
-  readonly progress: ReplicationProgress;
-  readonly clock: Clock;
-  readonly timers: Timers;
+export interface DirectStreamDeps
+  extends Pick<NodeContext, 'clock' | 'timers' | 'view' | 'progress'> {
   /** This thread's feed in each arena, for the consumer `peers`. */
   readonly feeds: readonly FeedReader[];
   /** The index of the first of them among the feeds of all lanes. */

@@ -20,11 +20,11 @@ import { STATUS } from '../../protocol/status.js';
 import { OP_FILL, OP_LEASE, TYPE_SIBLINGS } from '../../protocol/wire.js';
 import type { Member } from '../../topology/topology.js';
 import type { Delivery } from './delivery/delivery.js';
-import type { ReadYourWrites } from './delivery/readYourWrites.js';
 import { Forwarding } from './forwarding/forwarding.js';
 import type { KeyRequest } from './keyRequest.js';
+import type { LevelsDeps } from './levels.js';
 import { Levels, RETRY, retryDelayMs } from './levels.js';
-import { canReach, type PeerHealth } from './peerHealth.js';
+import { canReach } from './peerHealth.js';
 import type { WriteAcks } from './quorum/writeAcks.js';
 import {
   awaitsDemotion,
@@ -38,11 +38,11 @@ import { detectTimeJumps } from './routing/fastPath.js';
 import { route } from './routing/route.js';
 import { type Decision, WaitingRequests, type WaitingRequestsDeps } from './waitingRequests.js';
 
-export interface DispatcherDeps extends Omit<WaitingRequestsDeps, 'resume'> {
+export interface DispatcherDeps
+  extends Omit<WaitingRequestsDeps, 'resume'>,
+    Pick<LevelsDeps, 'readYourWrites' | 'health'> {
   readonly acks: Pick<WriteAcks, 'expect' | 'cancel' | 'whenAcknowledged'>;
-  readonly readYourWrites: ReadYourWrites;
   readonly delivery: Delivery;
-  readonly health: PeerHealth;
   readonly failover: FailoverRouting;
 }
 

@@ -40,15 +40,18 @@ import { forwardedUserOf } from '../../security/callLimits.js';
 import { userOf } from '../../security/clientPrincipal.js';
 import type { Store } from '../../store/store.js';
 import type { CallQueue, CallRunner, CallRunnerClass, CallRunnerDeps } from '../callRunner.js';
+import type { ExecutorDeps } from '../executor.js';
 import type { FairQueue, Turn } from '../fairQueue.js';
 import { FrameQueue, type QueuedFrame } from '../sessions/frameQueue.js';
 import type { Session } from '../sessions/session.js';
 import type { Dot } from '../siblings/register.js';
 import { SiblingWriter } from '../siblings/siblingWriter.js';
 import { type Update, type UpdateDeps, updateOf } from '../siblings/siblingWrites.js';
-import type { Deliver, Stage } from '../stage.js';
+import type { Stage } from '../stage.js';
 
-export interface ComputedWritesDeps extends CallRunnerDeps {
+export interface ComputedWritesDeps
+  extends CallRunnerDeps,
+    Pick<ExecutorDeps, 'maxPipelinedBytes' | 'deliver' | 'onFailure'> {
   readonly store: Pick<Store, 'clearVersions' | 'geometry'>;
   /** A node loads it at the first call. A simulation cannot wait for that, and passes the class. */
   readonly callRunner: CallRunnerClass | { load(): Promise<CallRunnerClass> };
@@ -60,9 +63,6 @@ export interface ComputedWritesDeps extends CallRunnerDeps {
     reroute(session: Session): void;
   };
   readonly nextDot: () => Dot;
-  readonly maxPipelinedBytes: number;
-  readonly deliver: Deliver;
-  readonly onFailure: (error: unknown) => void;
 }
 
 /** The calls of one user in a session. */

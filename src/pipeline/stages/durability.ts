@@ -24,10 +24,9 @@
  * low they keep waiting, because accepted writes are still flushed.
  */
 
-import type { Clock } from '../../base/clock.js';
 import { coalesceBurst } from '../../base/coalesce.js';
 import { CLEAR_ALL, databaseOf, isInMask } from '../../base/databases.js';
-import type { Timers } from '../../base/timers.js';
+import type { Runtime } from '../../base/runtime.js';
 import { ABANDONED, type WalState } from '../../persistence/wal/walState.js';
 import { u16At, u32At } from '../../protocol/bytes.js';
 import { isWrite } from '../../protocol/commands.js';
@@ -44,21 +43,16 @@ import type { FeedReader } from '../../store/feedReader.js';
 import type { StoreLane } from '../../store/lane.js';
 import type { Store } from '../../store/store.js';
 import type { Session } from '../sessions/session.js';
-import { type Confirm, type Deliver, DIRECT, type Stage } from '../stage.js';
-import { type Held, HoldQueue } from './holdQueue.js';
+import { type Confirm, DIRECT, type Stage } from '../stage.js';
+import { type Held, type HoldDeps, HoldQueue } from './holdQueue.js';
 import { acknowledgesWrite, failWrites } from './responses.js';
 
-export interface DurabilityDeps {
+export interface DurabilityDeps extends HoldDeps, Pick<Runtime, 'clock' | 'timers'> {
   readonly walState: WalState;
   /** Writes the published records, or else wakes the log thread for that. */
   readonly commit: () => void;
   readonly store: Pick<Store, 'durableDatabases' | 'openAllFeeds' | 'openFeeds'>;
   readonly lane: Pick<StoreLane, 'index'>;
-  readonly clock: Clock;
-  readonly timers: Timers;
-  /** A session with more bytes of held responses is paused. */
-  readonly maxHeldBytes: number;
-  readonly deliver: Deliver;
 }
 
 /** The required log progress. With neither, an entry waits only for those before it. */

@@ -10,8 +10,8 @@
 import { STATUS } from '../../protocol/status.js';
 import { cacheRecordsOf, type FeedReader } from '../../store/feedReader.js';
 import type { Session } from '../sessions/session.js';
-import type { Confirm, Deliver, Stage } from '../stage.js';
-import { type Held, HoldQueue } from './holdQueue.js';
+import type { Confirm, Stage } from '../stage.js';
+import { type Held, type HoldDeps, HoldQueue } from './holdQueue.js';
 import { acknowledgesWrite, failWrites } from './responses.js';
 
 /** A place outside the process that gets a thread's writes. */
@@ -24,13 +24,10 @@ export interface WriteSink {
   stop?(): void;
 }
 
-export interface HandOverDeps {
+export interface HandOverDeps extends HoldDeps {
   readonly sinks: readonly WriteSink[];
   /** The feeds of this thread's lane. */
   readonly feeds: readonly FeedReader[];
-  /** A session with more bytes of held responses is paused. */
-  readonly maxHeldBytes: number;
-  readonly deliver: Deliver;
 }
 
 /** One hand-over that some sinks have not finished. */

@@ -15,6 +15,13 @@ export interface Held {
   readonly closeCode: number;
 }
 
+/** The dependencies of a stage that holds responses. */
+export interface HoldDeps {
+  /** A session with more bytes of held responses is paused. */
+  readonly maxHeldBytes: number;
+  readonly deliver: Deliver;
+}
+
 /** A message without responses only closes the session, but still has its place in the queue. */
 const sizeOf = ({ responses }: Held): number => responses.length + 1;
 

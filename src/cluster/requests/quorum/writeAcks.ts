@@ -23,8 +23,8 @@
 
 import { invariant } from '../../../base/invariant.js';
 import type { Session } from '../../../pipeline/sessions/session.js';
-import type { Deliver, Stage } from '../../../pipeline/stage.js';
-import { type Held, HoldQueue } from '../../../pipeline/stages/holdQueue.js';
+import type { Stage } from '../../../pipeline/stage.js';
+import { type Held, type HoldDeps, HoldQueue } from '../../../pipeline/stages/holdQueue.js';
 import { partitionResponses, withStatus } from '../../../pipeline/stages/responses.js';
 import { u32At } from '../../../protocol/bytes.js';
 import { ChangeReader } from '../../../protocol/changes.js';
@@ -64,7 +64,9 @@ export interface DirectRetry {
   readonly start: (write: PendingWrite, done: () => void) => void;
 }
 
-export interface WriteAcksDeps extends Pick<NodeContext, 'clock' | 'timers' | 'progress'> {
+export interface WriteAcksDeps
+  extends Pick<NodeContext, 'clock' | 'timers' | 'progress'>,
+    HoldDeps {
   readonly view: Pick<ClusterView, 'self' | 'topology'> & {
     readonly masterState: Pick<ClusterView['masterState'], 'isSteppingDown'>;
   };
@@ -72,8 +74,6 @@ export interface WriteAcksDeps extends Pick<NodeContext, 'clock' | 'timers' | 'p
   readonly durableStream: Pick<DelegatedStream, 'requestCut' | 'onCommit'>;
   /** See `Pipeline.handOver`. */
   readonly handOver: () => void;
-  readonly maxHeldBytes: number;
-  readonly deliver: Deliver;
 }
 
 interface Expectation {
