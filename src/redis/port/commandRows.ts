@@ -1,6 +1,6 @@
 /** Builds the rows of the server commands. */
 import { type Reply, status } from '../../protocol/resp/reply.js';
-import type { CommandGroup } from '../engine/redisCommand.js';
+import type { CommandGroup, CommandInfo } from '../engine/redisCommand.js';
 import type { ConnectionCommand } from './connectionState.js';
 
 type Traits = Partial<Omit<ConnectionCommand, 'name' | 'arity' | 'summary' | 'run'>>;
@@ -19,7 +19,7 @@ export function rowsOf(group: CommandGroup, shared?: Traits): MakeRow {
 }
 
 /** The reply to HELP, with a line for each subcommand among `commands`. */
-export function helpFor(commands: readonly ConnectionCommand[]): Reply {
+export function helpFor(commands: readonly CommandInfo[]): Reply {
   return commands
     .filter(({ name }) => name.includes('|'))
     .map(({ name, summary }) => status(`${name.replace('|', ' ').toUpperCase()}: ${summary}`));

@@ -18,7 +18,7 @@ import {
   type KeySpec,
   keysOf,
 } from '../../engine/redisCommand.js';
-import { rowsOf } from '../commandRows.js';
+import { helpFor, rowsOf } from '../commandRows.js';
 import { inTurn } from '../inTurn.js';
 import type { ServerCommand } from '../serverCommand.js';
 import { flagsOf, KEYS_OF_SERVER_COMMANDS, SHARDED_CHANNELS } from './commandFlags.js';
@@ -57,14 +57,8 @@ function tableOf(commands: readonly DescribedCommand[]): Table {
   return table;
 }
 
-function subcommandsOf(table: Table, parent: DescribedCommand): DescribedCommand[] {
-  return [...table.values()].filter(({ name }) => name.startsWith(`${parent.name}|`));
-}
-
-function helpOf(table: Table, parent: string): Reply {
-  return subcommandsOf(table, table.get(parent) as DescribedCommand).map(({ name, summary }) =>
-    status(`${name.replace('|', ' ').toUpperCase()}: ${summary}`),
-  );
+function subcommandsOf(table: Table, parent: string): DescribedCommand[] {
+  return [...table.values()].filter(({ name }) => name.startsWith(`${parent}|`));
 }
 
 function keyPositionsOf(keys: KeySpec | undefined): number[] {
@@ -80,7 +74,7 @@ function infoOf(table: Table, command: DescribedCommand): Reply {
     keys = KEYS_OF_SERVER_COMMANDS.get(name) ?? SHARDED_CHANNELS.get(name),
   } = command;
   const flags = set(flagsOf(command).map(status));
-  const subcommands = subcommandsOf(table, command).map((one) => infoOf(table, one));
+  const subcommands = subcommandsOf(table, name).map((one) => infoOf(table, one));
   // The empty sets are the ACL categories, the tips and the key specifications.
   return [name, arity, flags, ...keyPositionsOf(keys), set([]), set([]), set([]), subcommands];
 }
@@ -88,7 +82,7 @@ function infoOf(table: Table, command: DescribedCommand): Reply {
 function docsOf(table: Table, commands: readonly DescribedCommand[]): Reply {
   return map(
     commands.flatMap((command) => {
-      const subcommands = subcommandsOf(table, command);
+      const subcommands = subcommandsOf(table, command.name);
       const nested = subcommands.length > 0 ? ['subcommands', docsOf(table, subcommands)] : [];
       return [command.name, map(['summary', command.summary, 'group', command.group, ...nested])];
     }),
@@ -167,7 +161,9 @@ export function introspectionCommands(
       group: 'generic',
     },
     ...['xgroup', 'xinfo'].map((parent) => ({
-      ...row(`${parent}|help`, 2, 'Lists the subcommands.', (all) => helpOf(all, parent)),
+      ...row(`${parent}|help`, 2, 'Lists the subcommands.', (all) =>
+        helpFor(subcommandsOf(all, parent)),
+      ),
       group: 'stream' as const,
     })),
   ];
