@@ -13,7 +13,9 @@ import type { NodeStats } from './nodeStatsSchemas.js';
 
 export interface BalanceSources {
   readonly placement: Placement | undefined;
+  /** By node id; only nodes that responded. */
   readonly stats: ReadonlyMap<string, NodeStats>;
+  /** How far a node may exceed its fair share, in percent. */
   readonly thresholdPercent: number;
 }
 

@@ -29,7 +29,7 @@ import {
   type Topology,
 } from '../topology/topology.js';
 import { clusterVersionOf, highestCommonVersion, versionsOf } from '../topology/versions.js';
-import { balanceWarnings } from './balanceWarnings.js';
+import { type BalanceSources, balanceWarnings } from './balanceWarnings.js';
 import type { NodeStats } from './nodeStatsSchemas.js';
 import { statusRemotesOf } from './remoteStatus.js';
 import { removalWarning } from './removalWarning.js';
@@ -43,7 +43,7 @@ export interface MemberView extends Pick<GossipMember, 'id' | 'host' | 'port' | 
   readonly stateAgeMs: number;
 }
 
-export interface StatusSources {
+export interface StatusSources extends BalanceSources {
   readonly cluster: string;
   /** This node's default level. Without it, `one`. */
   readonly consistency?: ConsistencyLevel | undefined;
@@ -51,20 +51,15 @@ export interface StatusSources {
   readonly waitReason?: string | undefined;
   readonly members: readonly MemberView[];
   readonly topology: Topology | undefined;
-  readonly placement: Placement | undefined;
   /** During a migration, the owners that have the data. */
   readonly previousPlacement?: Placement | undefined;
   /** The ids of nodes that gossip considers up, but that did not report their state. */
   readonly unresponsive?: readonly string[];
-  /** By node id; only nodes that responded. */
-  readonly stats: ReadonlyMap<string, NodeStats>;
   readonly shards?: readonly ShardView[];
   /** The share of the migrating partitions that are complete; undefined without a migration. */
   readonly migrated: number | undefined;
   /** Present under range partitioning. */
   readonly ranges?: SplittingDocument | undefined;
-  /** How far a node may exceed its fair share, in percent. */
-  readonly thresholdPercent: number;
 }
 
 /** Replication lag above which the status is `lagging`. */

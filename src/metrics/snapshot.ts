@@ -5,6 +5,7 @@ import type { ConsistencyLevel } from '../base/consistencyLevel.js';
 import { sumOf } from '../base/sum.js';
 import type { ClusterNode } from '../cluster/clusterNode.js';
 import type { ReplicationProgress } from '../cluster/shared/replicationProgress.js';
+import type { Config } from '../config/config.js';
 import type { LogDiskSpace } from '../persistence/dataLog.js';
 import { WAL_COUNTERS, type WalCounter, type WalState } from '../persistence/wal/walState.js';
 import { readRequests, withMonotonicHits } from '../pipeline/requestStats/requestStats.js';
@@ -23,14 +24,10 @@ import type { RaftGroups } from '../strong/raftGroups.js';
 import { keyspaceShareOf } from '../topology/placement.js';
 
 /** Properties that are constant while a node runs. */
-export interface NodeInfo {
+export interface NodeInfo extends Pick<Config, 'threads' | 'memoryBytes' | 'maxValueBytes'> {
   readonly version: string;
   readonly listener: string;
-  /** Number of I/O threads; 0 means that the main thread serves requests. */
-  readonly threads: number;
   readonly policy: string;
-  readonly memoryBytes: number;
-  readonly maxValueBytes: number;
   readonly startedMs: number;
 }
 

@@ -13,7 +13,7 @@ import { messageOf } from '../base/errors.js';
 import { setLatest } from '../base/setLatest.js';
 import { parsePasswordToken } from '../protocol/hello.js';
 import { hashApiKey, NO_PASSWORD, verifyPassword } from './credentialHashing.js';
-import { JwtVerifier } from './jwt.js';
+import { type JwtClaims, JwtVerifier } from './jwt.js';
 import { USER_NAME } from './names.js';
 import type { SecurityPolicy } from './securityPolicy.js';
 import { verifyToken } from './tokenVerifier.js';
@@ -22,13 +22,7 @@ import { verifyToken } from './tokenVerifier.js';
 export type Identity = { readonly user: string } & (
   | { readonly method: 'anonymous' | 'auth-token' | 'certificate' }
   | { readonly method: 'api-key' | 'password'; readonly hash: string }
-  | {
-      readonly method: 'jwt';
-      readonly subject: string;
-      readonly roles: readonly string[];
-      readonly expiresMs: number;
-      readonly verifier: JwtVerifier;
-    }
+  | (JwtClaims & { readonly method: 'jwt'; readonly verifier: JwtVerifier })
 );
 
 export interface LoginFailure {

@@ -6,19 +6,17 @@ import { createHash } from 'node:crypto';
 import type { Socket } from 'node:net';
 import { parseHostPort } from '../../../base/hosts.js';
 import { SLOTS } from '../../../base/slot.js';
+import type { NodeAddress } from '../../../cluster/discovery/advertisedAddress.js';
 import { masterAmong } from '../../../topology/masters.js';
 import { ownersFor } from '../../../topology/roles.js';
 import { type Member, membersOf } from '../../../topology/topology.js';
 import type { ClusterView } from '../../../topology/view.js';
 
-export interface Master {
+export interface Master extends NodeAddress {
   /** The node's name. */
   readonly name: string;
   /** 40 hex digits, as in Redis. */
   readonly id: string;
-  readonly host: string;
-  readonly port: number;
-  readonly gossipPort: number;
   readonly isAlive: boolean;
 }
 
