@@ -1,5 +1,6 @@
 /** Creates and hashes API keys and passwords. */
 import { createHash, scrypt, timingSafeEqual } from 'node:crypto';
+import { promisify } from 'node:util';
 import type { Random } from '../base/random.js';
 
 const API_KEY_BYTES = 32;
@@ -30,12 +31,8 @@ export const NO_PASSWORD = `${HASH_PREFIX}${'0'.repeat(32)}:${'0'.repeat(64)}`;
 
 /** Runs in libuv's thread pool. Normalized, because keyboards compose characters differently. */
 function derive(password: string, salt: Uint8Array): Promise<Buffer> {
-  return new Promise((resolve, reject) => {
-    scrypt(password.normalize('NFC'), salt, HASH_BYTES, COST, (error, hash) => {
-      if (error === null) resolve(hash);
-      else reject(error);
-    });
-  });
+  const run = promisify<string, Uint8Array, number, typeof COST, Buffer>(scrypt);
+  return run(password.normalize('NFC'), salt, HASH_BYTES, COST);
 }
 
 export async function hashPassword(password: string, random: Random): Promise<string> {
