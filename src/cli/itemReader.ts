@@ -3,11 +3,11 @@ import { storedKey } from '../base/databases.js';
 import { connect } from '../client/index.js';
 import type { RecordFields } from '../persistence/format/record.js';
 import { copyBytes } from '../protocol/bytes.js';
-import { errorOfStatus, TooLargeError } from '../protocol/errors.js';
+import { TooLargeError } from '../protocol/errors.js';
 import { joinPacked } from '../protocol/packed.js';
 import { encodeCall } from '../protocol/resp/call.js';
 import type { ResponseReader } from '../protocol/responseReader.js';
-import { STATUS } from '../protocol/status.js';
+import { readExists } from '../protocol/results.js';
 import { AnyTypeRead, elementsRequest, readElements } from '../protocol/storedItems.js';
 import { readText, textBytes } from '../protocol/text.js';
 import { FLAG_WITH_EXPIRY, FLAG_WITH_META, OP_READ_CALL } from '../protocol/wire.js';
@@ -29,8 +29,7 @@ const PAGE_BYTES = 256 * 1024;
 const MEMORY_USAGE = ['memory', 'usage'].map(textBytes);
 
 function readItem(key: Uint8Array, response: ResponseReader): Item | undefined {
-  if (response.status === STATUS.NOT_FOUND) return undefined;
-  if (response.status !== STATUS.OK) throw errorOfStatus(response.status);
+  if (!readExists(response)) return undefined;
   const expiryMs = response.expiryMs();
   const version = response.version() ?? 0n;
   const value = copyBytes(response.bytes, response.bodyAt, response.bodyEnd);

@@ -2,10 +2,11 @@
 import type { ByNode, Diagnostics } from '../protocol/http/diagnostics.js';
 import { ROUTE_BY_ID } from '../protocol/http/httpRoutes.js';
 import {
+  CAUSES,
   combinePrefixReads,
   MISS_CAUSES,
-  type MissCause,
   type PrefixOutcome,
+  percent,
 } from '../protocol/http/prefixReads.js';
 import type { ClientShell } from './connectionFlags.js';
 import { printResult, reportOmissions, silentNodes } from './context.js';
@@ -13,7 +14,6 @@ import { printable } from './formatValue.js';
 import { fetchFromAnyNode } from './nodeHttp.js';
 import { formatTable } from './table.js';
 
-const CAUSES = Object.keys(MISS_CAUSES) as MissCause[];
 const TITLES = [
   'prefix',
   'database',
@@ -22,8 +22,6 @@ const TITLES = [
   'misses',
   ...Object.values(MISS_CAUSES),
 ];
-
-const percent = (share: number): string => `${Math.round(100 * share)}%`;
 
 function rowOf({ prefix, database, reads, hit_ratio, misses, causes }: PrefixOutcome): string[] {
   const shares = CAUSES.map((cause) => (causes === null ? '-' : percent(causes[cause])));

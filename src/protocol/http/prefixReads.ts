@@ -22,7 +22,7 @@ const ADVICE: Readonly<Record<MissCause, string>> = {
   deleted: 'had been deleted or cleared',
 };
 
-const CAUSES = Object.keys(MISS_CAUSES) as MissCause[];
+export const CAUSES = Object.keys(MISS_CAUSES) as MissCause[];
 /** Fewer sampled misses say too little about their causes. */
 const MIN_SAMPLED_MISSES = 5;
 
@@ -43,7 +43,7 @@ export interface PrefixReport {
 }
 
 const shareOf = (part: number, whole: number): number => Number((part / (whole || 1)).toFixed(3));
-const percent = (share: number): string => `${Math.round(100 * share)}%`;
+export const percent = (share: number): string => `${Math.round(100 * share)}%`;
 
 function outcomeOf(row: PrefixRow, allMisses: number): PrefixOutcome {
   const sampled = sumOf(CAUSES, (cause) => row.causes[cause]);
