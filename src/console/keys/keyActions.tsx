@@ -6,7 +6,7 @@ import { COLLECTION_TYPES } from '../../protocol/collections.js';
 import { formatBytes, printable } from '../format.js';
 import { route } from '../route.js';
 import { useStore } from '../store.js';
-import { Action } from '../ui/action.tsx';
+import { Action, type ActionProps } from '../ui/action.tsx';
 import { Choice, Field, textOf } from '../ui/form.tsx';
 import { Notice } from '../ui/states.tsx';
 import { BytesField, draftIn } from './bytesField.tsx';
@@ -35,10 +35,6 @@ const TTL_FIELD = {
   pattern: '[0-9.]+(ms|s|m|h|d)',
 };
 const TTL_HINT = 'With a unit, such as 30s, 10m, 2h or 7d.';
-
-export function TtlField() {
-  return <Field {...TTL_FIELD} hint={`${TTL_HINT} If empty, the key does not expire.`} />;
-}
 
 function ExpiryFields({ ttlMs }: { ttlMs: number | null }) {
   const [isRemoved, setRemoved] = useState(false);
@@ -89,27 +85,30 @@ function createFrom(at: Address, form: FormData): Promise<string> {
   return editCollection(at, { type, put: elementOf(type, form), ttl_ms: ttlMs }, IF_ABSENT);
 }
 
+type CreateActionProps = Pick<ActionProps, 'title' | 'needs' | 'run' | 'children'>;
+
+/** `children` are the fields of the value. */
+export function CreateAction({ children, ...action }: CreateActionProps) {
+  const button = { icon: 'add', button: 'New key', variant: 'primary' } as const;
+  return (
+    <Action {...button} {...action} confirm="Create" done="Key created.">
+      <Field label="Key" name="key" required />
+      {children}
+      <Field {...TTL_FIELD} hint={`${TTL_HINT} If empty, the key does not expire.`} />
+    </Action>
+  );
+}
+
 export function CreateKey({ onCreated }: { onCreated: (key: string, session: string) => void }) {
   const { database } = useStore(route);
-  const create = async (form: FormData): Promise<string> => {
+  const create = async (form: FormData): Promise<void> => {
     const key = textOf(form, 'key');
     onCreated(key, await createFrom({ key, database }, form));
-    return 'Key created.';
   };
   return (
-    <Action
-      icon="add"
-      button="New key"
-      variant="primary"
-      title="Create a key"
-      confirm="Create"
-      needs={['PUT', KEY_PATH]}
-      run={create}
-    >
-      <Field label="Key" name="key" required />
+    <CreateAction title="Create a key" needs={['PUT', KEY_PATH]} run={create}>
       <NewValueFields />
-      <TtlField />
-    </Action>
+    </CreateAction>
   );
 }
 

@@ -206,39 +206,34 @@ export const savedTypeOf = (item: Pick<Item, 'packed' | 'contentType'>): string 
   item.packed ? MESSAGE_PACK : item.contentType;
 
 /**
- * Null if the key does not exist. `session` is the read-your-writes token of a write. The value of
- * `previous` is not loaded again while it is current.
+ * `session` is the read-your-writes token of a write. The value of `previous` is not loaded again
+ * while it is current.
  */
 export async function readItem(
   at: Address,
   session: string | undefined,
   signal: AbortSignal,
   previous?: Item | null,
-): Promise<Item | null> {
+): Promise<Item> {
   const options = readOptions(session, signal);
-  try {
-    const meta = await requestJson<KeyMeta>(urlOf('meta', at), options);
-    if (collectionTypeOf(meta) !== undefined) return { ...meta, ...NO_VALUE, ...at, session };
-    const isSiblings = meta.type === 'siblings';
-    if (previous?.version === meta.version && !isSiblings) return { ...previous, ...meta };
-    const url = urlOf(isSiblings ? 'siblings' : 'keys', at, INSPECT);
-    const response = await request(url, options);
-    const type = response.headers.get('content-type') ?? '';
-    const content = await readContent(response);
-    const isConverted = meta.type === 'msgpack' && !content.isTruncated;
-    return {
-      ...meta,
-      ...content,
-      ...at,
-      format: formatOf(type, content),
-      contentType: type,
-      packed: isConverted ? await readPacked(url, options) : undefined,
-      version: versionOf(response, meta),
-    };
-  } catch (error) {
-    if (error instanceof ApiError && error.status === 404) return null;
-    throw error;
-  }
+  const meta = await requestJson<KeyMeta>(urlOf('meta', at), options);
+  if (collectionTypeOf(meta) !== undefined) return { ...meta, ...NO_VALUE, ...at, session };
+  const isSiblings = meta.type === 'siblings';
+  if (previous?.version === meta.version && !isSiblings) return { ...previous, ...meta };
+  const url = urlOf(isSiblings ? 'siblings' : 'keys', at, INSPECT);
+  const response = await request(url, options);
+  const type = response.headers.get('content-type') ?? '';
+  const content = await readContent(response);
+  const isConverted = meta.type === 'msgpack' && !content.isTruncated;
+  return {
+    ...meta,
+    ...content,
+    ...at,
+    format: formatOf(type, content),
+    contentType: type,
+    packed: isConverted ? await readPacked(url, options) : undefined,
+    version: versionOf(response, meta),
+  };
 }
 
 const EXISTS = 'This key exists already.';

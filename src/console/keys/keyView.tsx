@@ -1,5 +1,6 @@
 /** The view of the selected key, in the cache or in the strong keyspace. */
 import { type ReactNode, useCallback, useEffect, useRef } from 'react';
+import { ApiError } from '../api/http.js';
 import { type Loader, type Resource, useResource } from '../api/resource.js';
 import { printable } from '../format.js';
 import { Button } from '../ui/button.tsx';
@@ -9,10 +10,14 @@ import { Loaded, Placeholder } from '../ui/states.tsx';
 const POLL_MS = 1000;
 
 /** Keeps a key current, but not under an open dialog, which would close if the key vanished. */
-export function useLiveKey<T>(read: Loader<T>): Resource<T> {
-  const load = useCallback<Loader<T>>(
+export function useLiveKey<T>(read: Loader<T | null>): Resource<T | null> {
+  const load = useCallback<Loader<T | null>>(
     async (signal, previous) => {
-      const current = await read(signal, previous);
+      const current = await read(signal, previous).catch((error) => {
+        // The data is null if the key does not exist.
+        if (error instanceof ApiError && error.status === 404) return null;
+        throw error;
+      });
       return previous !== undefined && document.querySelector('dialog[open]') ? previous : current;
     },
     [read],

@@ -1,10 +1,11 @@
 /** Lists, reads and writes strong keys over the HTTP API. */
 import type { JsonKey, StrongKeyPage } from '../../protocol/http/diagnostics.js';
-import { ApiError, request } from '../api/http.js';
-import { addressProblem, type Draft, type Format } from '../keys/encoding.js';
+import { request } from '../api/http.js';
+import { addressProblem, type Draft } from '../keys/encoding.js';
 import {
   formatOf,
   IF_ABSENT,
+  type Item,
   ifUnchanged,
   putOptions,
   readPacked,
@@ -18,14 +19,9 @@ const PAGE_ENTRIES = 500;
 
 export type ListedKey = StrongKeyPage['keys'][number];
 
-export interface StrongItem {
-  readonly key: string;
-  readonly value: Uint8Array;
-  readonly format: Format;
+export interface StrongItem
+  extends Pick<Item, 'key' | 'value' | 'format' | 'packed' | 'contentType' | 'version'> {
   readonly isMessagePack: boolean;
-  readonly packed: Uint8Array | undefined;
-  readonly contentType: string;
-  readonly version: string;
   readonly ttlMs: number | undefined;
 }
 
@@ -43,29 +39,23 @@ function urlOf(listed: JsonKey): string {
   return `${KEYS_PATH}/${encodeURIComponent(listed.key)}`;
 }
 
-/** Null if the key does not exist. */
-export async function readItem(listed: JsonKey, signal: AbortSignal): Promise<StrongItem | null> {
-  try {
-    const response = await request(urlOf(listed), { signal });
-    const { headers } = response;
-    const value = new Uint8Array(await response.arrayBuffer());
-    const contentType = headers.get('content-type') ?? '';
-    // Only for MessagePack does the representation depend on the request.
-    const isMessagePack = /(^|[ ,])accept(,|$)/i.test(headers.get('vary') ?? '');
-    return {
-      key: listed.key,
-      value,
-      format: formatOf(contentType, { value, isTruncated: false }),
-      isMessagePack,
-      packed: isMessagePack ? await readPacked(urlOf(listed), { signal }) : undefined,
-      contentType,
-      version: /\d+/.exec(headers.get('etag') ?? '')?.[0] ?? '',
-      ttlMs: Number(headers.get('orlop-ttl-ms')) || undefined,
-    };
-  } catch (error) {
-    if (error instanceof ApiError && error.status === 404) return null;
-    throw error;
-  }
+export async function readItem(listed: JsonKey, signal: AbortSignal): Promise<StrongItem> {
+  const response = await request(urlOf(listed), { signal });
+  const { headers } = response;
+  const value = new Uint8Array(await response.arrayBuffer());
+  const contentType = headers.get('content-type') ?? '';
+  // Only for MessagePack does the representation depend on the request.
+  const isMessagePack = /(^|[ ,])accept(,|$)/i.test(headers.get('vary') ?? '');
+  return {
+    key: listed.key,
+    value,
+    format: formatOf(contentType, { value, isTruncated: false }),
+    isMessagePack,
+    packed: isMessagePack ? await readPacked(urlOf(listed), { signal }) : undefined,
+    contentType,
+    version: /\d+/.exec(headers.get('etag') ?? '')?.[0] ?? '',
+    ttlMs: Number(headers.get('orlop-ttl-ms')) || undefined,
+  };
 }
 
 export function createItem(key: string, text: string, ttl: string): Promise<Response> {

@@ -4,10 +4,10 @@ import type { JsonKey } from '../../protocol/http/diagnostics.js';
 import { formatDuration, printable } from '../format.js';
 import { draftIn } from '../keys/bytesField.tsx';
 import { hexDump, indentJson } from '../keys/encoding.js';
-import { EditFields, TtlField } from '../keys/keyActions.tsx';
+import { CreateAction, EditFields } from '../keys/keyActions.tsx';
 import { KeyView, StoredValue, useLiveKey } from '../keys/keyView.tsx';
 import { Action } from '../ui/action.tsx';
-import { Field, TextArea, textOf } from '../ui/form.tsx';
+import { TextArea, textOf } from '../ui/form.tsx';
 import { Facts } from '../ui/layout.tsx';
 import {
   createItem,
@@ -22,25 +22,14 @@ export const formatExpiry = (ttlMs: number | undefined): string =>
   ttlMs === undefined ? 'never' : `in ${formatDuration(ttlMs)}`;
 
 export function CreateStrongKey({ onCreated }: { onCreated: () => void }) {
-  const create = async (form: FormData): Promise<string> => {
+  const create = async (form: FormData): Promise<void> => {
     await createItem(textOf(form, 'key'), textOf(form, 'value'), textOf(form, 'ttl'));
     onCreated();
-    return 'Key created.';
   };
   return (
-    <Action
-      icon="add"
-      button="New key"
-      variant="primary"
-      title="Create a strong key"
-      confirm="Create"
-      needs={['PUT', `${KEYS_PATH}/`]}
-      run={create}
-    >
-      <Field label="Key" name="key" required />
+    <CreateAction title="Create a strong key" needs={['PUT', `${KEYS_PATH}/`]} run={create}>
       <TextArea label="Value" name="value" rows={9} />
-      <TtlField />
-    </Action>
+    </CreateAction>
   );
 }
 

@@ -55,7 +55,7 @@ export function Dialog(props: DialogProps & { readonly onClose: () => void }) {
   );
 }
 
-interface ActionProps
+export interface ActionProps
   extends Omit<DialogProps, 'confirm'>,
     Pick<ButtonProps, 'icon' | 'label' | 'disabledReason'> {
   readonly button?: string;

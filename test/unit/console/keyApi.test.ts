@@ -30,6 +30,6 @@ it('an edit keeps the encoding and the type name of a protobuf value', async () 
     return new Response(Uint8Array.of(8, 1), { headers: { 'content-type': type } });
   });
   const item = await readItem({ key: 'a' }, undefined, new AbortController().signal);
-  if (item !== null) await updateItem(item, { format: item.format, text: '08 02' });
+  await updateItem(item, { format: item.format, text: '08 02' });
   expect(written).toEqual([type]);
 });
