@@ -1,3 +1,4 @@
+import { sumOf } from '../../base/sum.js';
 import type {
   ClientDescription,
   Diagnostics,
@@ -56,8 +57,6 @@ const KEY = {
 const NODE = { title: 'Node', cell: (row: { node: string }) => row.node };
 const TIME = { title: 'Time', cell: (row: { time_ms: number }) => formatDateTime(row.time_ms) };
 
-const total = (counts: readonly number[]): number => counts.reduce((a, b) => a + b, 0);
-
 /** Hides a report's types, so that all of them fit into one list. */
 function tabOf<Name extends keyof Diagnostics, Row>(spec: ReportSpec<Name, Row>) {
   const { name, title } = spec;
@@ -87,7 +86,7 @@ const LARGE_KEYS = tabOf({
   isLive: false,
   isScanned: ({ complete }) => complete,
   describe(nodes) {
-    const count = total(nodes.map((n) => n.sampled));
+    const count = sumOf(nodes, (n) => n.sampled);
     if (nodes.some((n) => n.complete === false)) return `Scanning: ${plural(count, 'key')} so far`;
     const noun = nodes.every((n) => n.complete) ? 'key' : 'sampled key';
     return `The largest of ${plural(count, noun)}`;
@@ -129,8 +128,8 @@ const CLIENTS = tabOf({
   title: 'Clients',
   isLive: true,
   describe: (nodes, listed) => {
-    const all = plural(total(nodes.map((n) => n.total - n.peer_links)), 'connection');
-    return `${formatCount(listed)} of ${all}; HTTP is not listed`;
+    const all = sumOf(nodes, (n) => n.total - n.peer_links);
+    return `${formatCount(listed)} of ${plural(all, 'connection')}; HTTP is not listed`;
   },
   emptyText: 'No clients are connected',
   rowsOf: ({ clients }: Diagnostics['clients']) => clients.filter(({ kind }) => kind === 'client'),
@@ -151,8 +150,8 @@ const LINKS = tabOf({
   title: 'Node links',
   isLive: true,
   describe: (nodes, listed) => {
-    const all = plural(total(nodes.map((n) => n.peer_links)), 'link');
-    return `${formatCount(listed)} of ${all} between nodes`;
+    const all = sumOf(nodes, (n) => n.peer_links);
+    return `${formatCount(listed)} of ${plural(all, 'link')} between nodes`;
   },
   emptyText: 'No other node is connected',
   rowsOf: ({ clients }: Diagnostics['clients']) => clients.filter(({ kind }) => kind === 'peer'),
