@@ -119,7 +119,7 @@ test('the output file never exceeds the range that a location can address', asyn
     jobs: { ...inlineJobs(systemDevice, systemClock), compact, remove: async () => undefined },
     log: {
       rotate: async () => ({ manifest, before: 100, number: 101 }),
-      install: async () => false,
+      install: async () => 'failed',
     },
   });
   await compactor.compact();
