@@ -14,7 +14,6 @@ import type { Service } from '../pipeline/stages/services.js';
 import { copyBytes } from '../protocol/bytes.js';
 import type { StatusError } from '../protocol/errors.js';
 import { requestFrame } from '../protocol/request.js';
-import { responseMessage } from '../protocol/response.js';
 import { STATUS } from '../protocol/status.js';
 import { OP_PEER_CALL } from '../protocol/wire.js';
 import type { AdminHandler } from './operations.js';
@@ -53,9 +52,8 @@ export function peerCallService(handleAdmin: AdminHandler): Service {
     opcodes: [OP_PEER_CALL],
     handle(session, request) {
       const { id, opcode } = request;
-      const respond = (status: number, body: Uint8Array | string = ''): void => {
-        if (session.isOpen) session.send(responseMessage({ id, opcode, status, body }));
-      };
+      const respond = (status: number, body: Uint8Array | string = ''): void =>
+        session.respond({ id, opcode, status, body });
       if (!session.isPeer) return respond(STATUS.FORBIDDEN);
       handleAdmin('peerCall', copyBytes(request.value())).then(
         (result) => respond(STATUS.OK, result),

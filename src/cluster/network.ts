@@ -27,8 +27,11 @@ import { loadProvider } from './discovery/loadProvider.js';
 import { ResolvingChannel } from './discovery/resolvingChannel.js';
 import { Gossip } from './membership/gossip.js';
 import { endpointOfMember, type MemberState } from './membership/member.js';
-import type { ControllerSetupDeps } from './metadata/controllerSetup.js';
-import { peekNodeName, savedNodeName } from './metadata/controllerSetup.js';
+import {
+  type ControllerSetupDeps,
+  peekNodeName,
+  savedNodeName,
+} from './metadata/controllerSetup.js';
 import { watchForOlderPeers } from './olderPeers.js';
 import type { SharedClusterState } from './sharedClusterState.js';
 import type { Channel, ChannelStats } from './transport/channel.js';

@@ -6,7 +6,6 @@ import type { AdminHandler } from '../admin/operations.js';
 import type { Session } from '../pipeline/sessions/session.js';
 import type { Service } from '../pipeline/stages/services.js';
 import type { StatusError } from '../protocol/errors.js';
-import { responseMessage } from '../protocol/response.js';
 import { STATUS } from '../protocol/status.js';
 import { OP_SYNC_EVICTIONS } from '../protocol/wire.js';
 
@@ -18,9 +17,7 @@ export function syncEvictionsService(handleAdmin: AdminHandler): Service {
   return {
     opcodes: [OP_SYNC_EVICTIONS],
     handle(session, { id, opcode }) {
-      const respond = (status: number): void => {
-        if (session.isOpen) session.send(responseMessage({ id, opcode, status }));
-      };
+      const respond = (status: number): void => session.respond({ id, opcode, status });
       const count = (change: number) => waiting.set(session, (waiting.get(session) ?? 0) + change);
       if (waiting.get(session) === MAX_WAITING) return respond(STATUS.BUSY);
       count(1);

@@ -16,7 +16,6 @@ import type { Session } from '../../pipeline/sessions/session.js';
 import type { Service } from '../../pipeline/stages/services.js';
 import { u32At } from '../../protocol/bytes.js';
 import type { RequestReader } from '../../protocol/requestReader.js';
-import { responseMessage } from '../../protocol/response.js';
 import { STATUS } from '../../protocol/status.js';
 import { OP_DURABLE, RESPONSE_HAS_VALUE, RESPONSE_STATUS_AT } from '../../protocol/wire.js';
 import type { StoreLane } from '../../store/lane.js';
@@ -171,7 +170,7 @@ export class ReplicaService implements Service {
     const { id, opcode } = request;
     const respond: Respond = (status, batch) => {
       const value = batch && { flags: RESPONSE_HAS_VALUE, body: encodeBatch(batch) };
-      if (session.isOpen) session.send(responseMessage({ id, opcode, status, ...value }));
+      session.respond({ id, opcode, status, ...value });
     };
     const part = decodePartKey(request.key());
     const earlier = part?.offset === 0 ? undefined : this.#received.get(session);

@@ -7,7 +7,6 @@
 import { slotOf } from '../../base/slot.js';
 import type { Service } from '../../pipeline/stages/services.js';
 import { requestFrame } from '../../protocol/request.js';
-import { responseMessage } from '../../protocol/response.js';
 import { STATUS } from '../../protocol/status.js';
 import { OP_CHECK_RESYNC, OP_RESYNC } from '../../protocol/wire.js';
 import type { ReplicationProgress } from '../shared/replicationProgress.js';
@@ -37,7 +36,7 @@ export function resyncService(
       if (!session.isPeer) status = STATUS.FORBIDDEN;
       else if (opcode === OP_RESYNC) progress.requestResync(bit);
       else if (!progress.isResynced(bit)) status = STATUS.BUSY;
-      session.send(responseMessage({ id, opcode, status }));
+      session.respond({ id, opcode, status });
     },
   };
 }

@@ -12,7 +12,6 @@ import { ALL_DATABASES } from '../../base/databases.js';
 import { firstVersionAt, versionTimeMs } from '../../base/versionTime.js';
 import type { Service } from '../../pipeline/stages/services.js';
 import { requestFrame } from '../../protocol/request.js';
-import { responseMessage } from '../../protocol/response.js';
 import { STATUS } from '../../protocol/status.js';
 import { FLAG_LIMIT, FLAG_VERSION, OP_WITHHOLD } from '../../protocol/wire.js';
 import type { Store } from '../../store/store.js';
@@ -48,7 +47,7 @@ export function withholdService({ clock, store }: WithholdDeps): Service {
         store.withhold(versionTimeMs(version), databases, nowMs + LAPSE_MS);
       const state = nowMs < store.withheldUntilMs ? STATUS.BUSY : STATUS.OK;
       const status = session.isPeer ? state : STATUS.FORBIDDEN;
-      session.send(responseMessage({ id, opcode, status }));
+      session.respond({ id, opcode, status });
     },
   };
 }

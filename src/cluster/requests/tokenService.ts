@@ -5,7 +5,6 @@ import { TokenState } from '../../pipeline/sessions/tokenState.js';
 import type { Service } from '../../pipeline/stages/services.js';
 import { commandOf } from '../../protocol/commands.js';
 import type { RequestReader } from '../../protocol/requestReader.js';
-import { responseMessage } from '../../protocol/response.js';
 import { readToken } from '../../protocol/sessionToken.js';
 import { STATUS } from '../../protocol/status.js';
 import { FLAG_BEST_EFFORT, OP_SESSION } from '../../protocol/wire.js';
@@ -14,7 +13,7 @@ export const tokenService: Service = {
   opcodes: [OP_SESSION],
   handle(session, request) {
     const status = adoptToken(session, request);
-    session.send(responseMessage({ id: request.id, opcode: OP_SESSION, status }));
+    session.respond({ id: request.id, opcode: OP_SESSION, status });
   },
 };
 

@@ -44,7 +44,7 @@ export class TopologyService implements Service {
     const isMisplaced = opcode === OP_SLOT_TABLE && reader.at > 0;
     const validity = isMisplaced ? STATUS.UNSUPPORTED : reader.validate(commandOf(opcode));
     if (knownVersion === undefined || validity !== STATUS.OK) {
-      session.send(responseMessage({ id, opcode, status: validity || STATUS.BAD_REQUEST }));
+      session.respond({ id, opcode, status: validity || STATUS.BAD_REQUEST });
       return;
     }
     if (opcode === OP_WATCH_TOPOLOGY) {

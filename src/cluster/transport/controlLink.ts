@@ -14,7 +14,6 @@ import * as field from '../../base/fieldCodec.js';
 import type { Service } from '../../pipeline/stages/services.js';
 import { copyBytes } from '../../protocol/bytes.js';
 import { requestFrame } from '../../protocol/request.js';
-import { responseMessage } from '../../protocol/response.js';
 import { STATUS } from '../../protocol/status.js';
 import { readText } from '../../protocol/text.js';
 import { OP_CONTROL } from '../../protocol/wire.js';
@@ -59,7 +58,7 @@ export function controlService(deliver: (datagram: LinkDatagram) => void): Servi
     handle(session, request, frame) {
       const { id, opcode, keyAt, valueAt, end } = request;
       const respond = (status: number, body: Uint8Array | string): void =>
-        void session.send(responseMessage({ id, opcode, status, body }));
+        session.respond({ id, opcode, status, body });
       if (!session.isPeer) return respond(STATUS.FORBIDDEN, '');
       if (keyAt === valueAt) return respond(STATUS.OK, frame.subarray(valueAt, end));
       const fields = field.decodeIfValid(valueCodec, copyBytes(frame, valueAt, end));

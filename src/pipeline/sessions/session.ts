@@ -4,6 +4,7 @@
  * `Pipeline.submit`. A stage keeps its own state by session, unless others have to read it.
  */
 import type { ClientDescription } from '../../protocol/http/diagnostics.js';
+import { type Response, responseMessage } from '../../protocol/response.js';
 import { ClientPrincipal } from '../../security/clientPrincipal.js';
 import type { Principal } from '../../security/principal.js';
 import type { KeyScope } from '../../security/roles.js';
@@ -227,6 +228,11 @@ export abstract class Session {
   send(responses: Uint8Array): void {
     this.tracker?.onResponses(responses);
     if (this.deliver(responses, 0)) this.pause();
+  }
+
+  /** Sends one response, unless the session has closed since its request. */
+  respond(response: Response): void {
+    if (this.isOpen) this.send(responseMessage(response));
   }
 
   /** A stage released the last response it held. A session that paused for it should resume. */

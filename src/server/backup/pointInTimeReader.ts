@@ -17,7 +17,6 @@ import type { Random } from '../../base/random.js';
 import type { Service } from '../../pipeline/stages/services.js';
 import { copyBytes } from '../../protocol/bytes.js';
 import { requestFrame } from '../../protocol/request.js';
-import { responseMessage } from '../../protocol/response.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUS } from '../../protocol/status.js';
 import { readText } from '../../protocol/text.js';
@@ -65,9 +64,8 @@ export function backupPageService(handleAdmin: AdminHandler): Service {
     opcodes: [OP_BACKUP_PAGE],
     handle(session, request) {
       const { id, opcode, encoding: database } = request;
-      const respond = (status: number, body: Uint8Array | string = ''): void => {
-        if (session.isOpen) session.send(responseMessage({ id, opcode, status, body }));
-      };
+      const respond = (status: number, body: Uint8Array | string = ''): void =>
+        session.respond({ id, opcode, status, body });
       if (!session.isPeer) return respond(STATUS.FORBIDDEN);
       const cursor = request.field(FLAG_CURSOR);
       const page = cursor === undefined ? undefined : Number(cursor);

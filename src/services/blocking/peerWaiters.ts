@@ -14,7 +14,6 @@ import type { Session } from '../../pipeline/sessions/session.js';
 import type { Service } from '../../pipeline/stages/services.js';
 import { requestFrame } from '../../protocol/request.js';
 import type { RequestReader } from '../../protocol/requestReader.js';
-import { responseMessage } from '../../protocol/response.js';
 import { STATUS } from '../../protocol/status.js';
 import { isAwaitable } from '../../protocol/streams.js';
 import {
@@ -62,8 +61,7 @@ interface PeerWaiter extends Waiter {
 }
 
 function respond(session: Session, id: number | undefined, status: number): void {
-  if (id !== undefined && session.isOpen)
-    session.send(responseMessage({ id, opcode: OP_AWAIT_TURN, status }));
+  if (id !== undefined && session.isOpen) session.respond({ id, opcode: OP_AWAIT_TURN, status });
 }
 
 function hasValidValue(request: RequestReader): boolean {

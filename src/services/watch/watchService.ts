@@ -93,7 +93,7 @@ export class WatchService implements Service {
       else if (opcode === OP_SYNC_CHANGES) status = this.#sync(session, id);
       else status = this.#changeFilter(session, request);
     }
-    if (status !== undefined) session.send(responseMessage({ id, opcode, status }));
+    if (status !== undefined) session.respond({ id, opcode, status });
   }
 
   close(session: Session): void {
@@ -254,7 +254,7 @@ function send(stream: Stream, opcode: number, id: number, parts: Uint8Array[], e
   const position = { version: stream.id ?? 0n, cursor: BigInt(stream.position) };
   const body = parts.length === 1 ? (parts[0] as Uint8Array) : Buffer.concat(parts);
   const header = { id, opcode, status: STATUS.OK, flags, encoding };
-  stream.session.send(responseMessage({ ...header, ...position, body }));
+  stream.session.respond({ ...header, ...position, body });
 }
 
 /** The roles or the firewall may have been reloaded since the stream was opened. */

@@ -30,7 +30,7 @@ import type { Session } from '../../../pipeline/sessions/session.js';
 import type { Service } from '../../../pipeline/stages/services.js';
 import { requestFrame } from '../../../protocol/request.js';
 import type { RequestReader } from '../../../protocol/requestReader.js';
-import { type Response, responseMessage } from '../../../protocol/response.js';
+import type { Response } from '../../../protocol/response.js';
 import type { ResponseReader } from '../../../protocol/responseReader.js';
 import { runKeyOf, type Watermark } from '../../../protocol/sessionToken.js';
 import { STATUS } from '../../../protocol/status.js';
@@ -108,10 +108,6 @@ export function askAll<T>(
       if (--left === 0) done(areMet);
     });
   }
-}
-
-function respond(session: Session, response: Response): void {
-  if (session.isOpen) session.send(responseMessage(response));
 }
 
 /** One per thread. */
@@ -221,9 +217,9 @@ export class Delivery implements Service {
     const { id, opcode } = request;
     const done: Done = (verdict) => {
       const fields = { flags: RESPONSE_VERSION, version: BigInt(this.#topologyVersion) };
-      respond(session, { id, opcode, status: STATUS_OF[verdict], ...fields });
+      session.respond({ id, opcode, status: STATUS_OF[verdict], ...fields });
     };
-    if (!session.isPeer) respond(session, { id, opcode, status: STATUS.FORBIDDEN });
+    if (!session.isPeer) session.respond({ id, opcode, status: STATUS.FORBIDDEN });
     else if (request.field(FLAG_VERSION) !== BigInt(`0x${this.#deps.progress.runId}`))
       done('ended');
     else this.#answer(readText(request.key()), done);
@@ -416,7 +412,7 @@ export class Delivery implements Service {
   handleCheck(session: Session, reader: RequestReader, frame: Uint8Array): void {
     const { view } = this.#deps;
     const { id, opcode, deadlineMs } = reader;
-    const send = (status: number): void => respond(session, { id, opcode, status });
+    const send = (status: number): void => session.respond({ id, opcode, status });
     const check = session.isPeer ? decodeWatermarkRequest(reader, frame) : undefined;
     const watermark = check?.watermark;
     if (check === undefined) send(session.isPeer ? STATUS.BAD_REQUEST : STATUS.FORBIDDEN);
@@ -424,7 +420,7 @@ export class Delivery implements Service {
       const isDecided = (): boolean => this.#statusOfCheck(check) !== STATUS.TIMEOUT;
       this.#awaitRound(isDecided, deadlineMs, () => {
         const status = this.#statusOfCheck(check);
-        if (status === STATUS.OK) respond(session, this.#reportProgress(id, check));
+        if (status === STATUS.OK) session.respond(this.#reportProgress(id, check));
         else send(status);
       });
     } else {
