@@ -133,8 +133,8 @@ test.each([
   ['a client', false, RUN, STATUS.FORBIDDEN],
 ])('responds to %s', async (_, isPeer, run, status) => {
   const statuses: number[] = [];
-  const send = (bytes: Uint8Array): void => void statuses.push(firstResponse(bytes).status);
-  const session = { isPeer, isOpen: true, send } as unknown as Session;
+  const respond: Session['respond'] = (response) => void statuses.push(response.status);
+  const session = { isPeer, respond } as unknown as Session;
   createNode().delivery.handle(session, firstRequest(replicaCheckRequest(run, 'b')));
   await setImmediate();
   expect(statuses).toEqual([status]);

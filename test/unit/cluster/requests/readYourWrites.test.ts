@@ -23,7 +23,7 @@ import { ResponseReader } from '../../../../src/protocol/responseReader.js';
 import { readToken, SessionToken } from '../../../../src/protocol/sessionToken.js';
 import { STATUS } from '../../../../src/protocol/status.js';
 import { FLAG_BEST_EFFORT, OP_GET, OP_SESSION, OP_SET } from '../../../../src/protocol/wire.js';
-import { CLIENT, PEER } from '../../../../src/security/principal.js';
+import { CLIENT, PEER, type Principal } from '../../../../src/security/principal.js';
 import { ClusterView } from '../../../../src/topology/view.js';
 import { ManualTimers } from '../../../support/manualTimers.js';
 import { bytesOf, fieldOf, hex, vectorsOf } from '../../protocol/support/vectors.js';
@@ -48,6 +48,12 @@ function pass(spanMs: number): void {
 
 class Client extends Session {
   readonly received: Uint8Array[] = [];
+
+  constructor(principal: Principal) {
+    super(principal);
+    // Only an open session gets responses.
+    this.execution.slot = 1;
+  }
 
   record(responses: Uint8Array): void {
     this.received.push(responses.slice());
@@ -103,7 +109,6 @@ function pair(): { a: TestNode; b: TestNode; rowOfA: number; rowOfB: number } {
   const a = createNode('a', RUN_A, noLink);
   const toA: LinkFactory = (deps) => {
     const peer = new Client(CLIENT);
-    peer.execution.slot = 1;
     peer.principal = PEER;
     peer.deliver = (responses) => {
       const reader = new ResponseReader();
@@ -139,7 +144,6 @@ function rig() {
   const created = pair();
   nodes.push(created.a, created.b);
   const client = new Client(CLIENT);
-  client.execution.slot = 1;
   const token = new SessionToken();
   const tokenState = new TokenState(9, token);
   client.tokenState = tokenState;

@@ -16,7 +16,7 @@ import {
   REQUEST_NAMESPACE_AT,
   REQUEST_RESERVED_AT,
 } from '../../../../src/protocol/wire.js';
-import { CLIENT } from '../../../../src/security/principal.js';
+import { CLIENT, type Principal } from '../../../../src/security/principal.js';
 import { applyChange } from '../../../../src/topology/change.js';
 import { slotTableOf } from '../../../../src/topology/slotTable.js';
 import type { Topology } from '../../../../src/topology/topology.js';
@@ -39,6 +39,12 @@ const two: Topology = {
 
 class Client extends RecordingSession {
   readonly received: Uint8Array[] = [];
+
+  constructor(principal: Principal) {
+    super(principal);
+    // Only an open session gets responses.
+    this.execution.slot = 1;
+  }
 
   override deliver(responses: Uint8Array): boolean {
     this.received.push(responses.slice());
