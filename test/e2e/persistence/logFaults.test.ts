@@ -214,11 +214,16 @@ describe('a slow disk', () => {
     const value = Buffer.alloc(500_000, 'x');
     let [busy, pending] = [0, 0];
     const endMs = performance.now() + 60_000;
-    for (let n = 0; busy === 0 && performance.now() < endMs; n++) {
-      const writes = sockets.map((socket, id) => socket.request(set(n, `key ${id}`, value)));
+    const writeAll = (): void => {
+      for (const [id, socket] of sockets.entries()) socket.send(set(1, `key ${id}`, value));
+    };
+    // Responses wait for the log, so a round is sent ahead to fill the feed during the stall.
+    writeAll();
+    while (busy === 0 && performance.now() < endMs) {
+      writeAll();
       const { log } = (await http(server, '/v1/stats')).json();
       pending = Math.max(pending, log.pending_bytes);
-      for (const { status } of await Promise.all(writes)) {
+      for (const { status } of (await Promise.all(sockets.map((it) => it.take(1)))).flat()) {
         if (status === 21) busy++;
         else expect(status).toBe(0);
       }
