@@ -1,6 +1,6 @@
 /**
- * Read-your-writes sessions on three nodes. Replication lag is induced by writing a small value
- * behind a large one, while the other nodes are frozen.
+ * Read-your-writes sessions on three nodes. Replication lag is induced by writing a large value
+ * while the other nodes are frozen.
  */
 
 import { execFile } from 'node:child_process';
@@ -76,20 +76,19 @@ describe('read-your-writes', () => {
     let stale = 0;
     for (let round = 0; round < 100 && (round < 10 || stale === 0); round++) {
       await Promise.all([b.freeze(), c.freeze()]);
-      expect((await put(a, 'long', LONG)).status).toBe(204);
-      const reply = await put(a, 'short', `round ${round}`, 'new');
+      const reply = await put(a, 'lagging', `round ${round}:${LONG}`, 'new');
       expect(reply.status).toBe(204);
       const token = reply.headers.get('orlop-session') ?? '';
-      const reads = Promise.all([get(c, 'short'), get(b, 'short', token)]);
+      const reads = Promise.all([get(c, 'lagging'), get(b, 'lagging', token)]);
       for (const { process } of [b, c]) process.kill('SIGCONT');
-      const [plain, mine] = await reads;
+      const [plain, mine] = (await reads).map((value) => value?.split(':')[0]);
       if (plain !== `round ${round}`) stale++;
       expect(mine).toBe(`round ${round}`);
     }
     // Control: some reads without a session must be stale, or the test proves nothing.
     expect(stale).toBeGreaterThan(0);
     const invalid = { headers: { 'orlop-session': 'not a session token' } };
-    expect((await fetch(`${b.httpUrl}/v1/keys/short`, invalid)).status).toBe(400);
+    expect((await fetch(`${b.httpUrl}/v1/keys/lagging`, invalid)).status).toBe(400);
   });
 
   it('without a session, a read sees the writes through other nodes by default', async () => {
