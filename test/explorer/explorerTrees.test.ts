@@ -54,7 +54,7 @@ const BUGS: readonly Bug[] = [
   {
     name: 'a reader uses nodes after it has unpinned',
     file: 'redis/commands/internal.ts',
-    patch: ['  const from = isRange', 'if (PLANTED) unpin(); $&'],
+    patch: ['  const from = isLast', 'if (PLANTED) unpin(); $&'],
     imports: 'import { unpin } from "../../memory/epoch";',
     scenario: CLEANER_AND_READER,
   },
