@@ -85,7 +85,9 @@ class Run {
     });
     for (world.run(20); outcome === undefined; world.run(1)) await setTimeout(2);
     world.run(20);
-    this.history.push(`tenant ${tenant} on ${id}: ${label}: ${outcome}`);
+    // The id of `XADD *` has the time, which runs on while the first run loads code.
+    const timeless = outcome.replace(/\b\d{13}-/g, 'TIME-');
+    this.history.push(`tenant ${tenant} on ${id}: ${label}: ${timeless}`);
   }
 
   #call(tenant: number, key: string, words: readonly string[]): Promise<void> {
