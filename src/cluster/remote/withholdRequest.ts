@@ -1,7 +1,7 @@
 /**
  * The WITHHOLD request, by which a node of a remote cluster has this node hide its older items from
  * clients (`assembly/memory/withholding.ts`). The sender repeats it until it has removed those that
- * its lost writes may have replaced. It lapses otherwise, so neither side keeps any state for it:
+ * its lost writes may have replaced. It ends otherwise, so neither side keeps any state for it:
  * once the link is down, the clusters serve their own copies, as in any outage.
  *
  * VERSION has the time of the last lost write, and LIMIT the mask of the databases. Without them,
@@ -24,7 +24,7 @@ export interface WithholdDeps {
 
 export const WITHHOLD_INTERVAL_MS = 500;
 /** Leaves time for a request that waits behind replicated writes. */
-const LAPSE_MS = 3_000;
+const WITHHOLD_MS = 3_000;
 
 export function withholdRequest(doubt?: Pick<Doubt, 'lostUntilMs' | 'databases'>): Uint8Array {
   const fields = doubt && {
@@ -44,7 +44,7 @@ export function withholdService({ clock, store }: WithholdDeps): Service {
       const databases = Number(request.field(FLAG_LIMIT) ?? 0n) & ALL_DATABASES;
       const nowMs = Math.floor(clock.nowMs());
       if (session.isPeer && version !== undefined)
-        store.withhold(versionTimeMs(version), databases, nowMs + LAPSE_MS);
+        store.withhold(versionTimeMs(version), databases, nowMs + WITHHOLD_MS);
       const state = nowMs < store.withheldUntilMs ? STATUS.BUSY : STATUS.OK;
       const status = session.isPeer ? state : STATUS.FORBIDDEN;
       session.respond({ id, opcode, status });

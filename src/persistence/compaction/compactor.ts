@@ -235,7 +235,7 @@ export class Compactor {
     return isOld && (written > 0 || hits > this.#saved.hits);
   }
 
-  /** Whether a scan may have passed over evicted keys that a start would load. */
+  /** Whether a scan may have missed evicted keys that a start would load. */
   #hasScanMissedKeys(stats: ArenaStats): boolean {
     const { store } = this.#deps;
     const { scans, evictions } = this.#covered;
@@ -243,7 +243,7 @@ export class Compactor {
     return hasBoth && evictingOf(store) !== 0;
   }
 
-  /** Resolves to true once no start would load a key that the scans so far have passed over. */
+  /** Resolves to true once no start would load a key that the scans so far have missed. */
   async syncEvictions(): Promise<boolean> {
     const { store, clock } = this.#deps;
     if (!this.#hasScanMissedKeys(store.stats())) return true;
