@@ -22,7 +22,7 @@ import { encodeCommands } from '../lib/respCalls.js';
 import type { ServerProcess } from '../lib/serverProcess.js';
 import { isSelected, type Settings } from '../lib/settings.js';
 
-const LIMIT_MIB = 512;
+export const LIMIT_MIB = 512;
 const DURABLE_DATABASE = '2';
 const IDLE_CONNECTIONS = 2000;
 const LARGE_BYTES = 500_000;

@@ -108,7 +108,8 @@ function summarize(examples: Compared[], binaries: Binary[], setup: Setup, print
   const rowsOf = (scenario: string, parts: readonly Compared[]): Row[] =>
     binaries.map(({ id, name }, side) => {
       const us = geometricMean(parts.map(({ micros }) => micros[side] ?? Number.NaN));
-      return { ...cpuRow(id, `${BENCH} ${scenario}`, us * 1000), server: name };
+      const cpuRatio = geometricMean(parts.map(({ ratios }) => ratios[side] ?? 1));
+      return { ...cpuRow(id, `${BENCH} ${scenario}`, us * 1000), server: name, cpuRatio };
     });
   return [...rowsOf(mean, examples), ...rowsOf(`the worst: ${worst[0].workload}`, [worst[0]])];
 }

@@ -103,7 +103,7 @@ export class CpuComparison {
     const { workload, micros, ratios } = result;
     for (const [n, { id, name }] of sides.entries()) {
       const row = cpuRow(id, `${this.#bench} ${workload}`, (micros[n] as number) * 1000);
-      this.rows.push({ ...row, server: name });
+      this.rows.push({ ...row, server: name, cpuRatio: ratios[n] ?? 1 });
     }
     this.#names = sides.map(({ name }) => name);
     this.#lines.push([workload, ...micros.map(usText), ...ratios.map((it) => it.toFixed(2))]);

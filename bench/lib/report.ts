@@ -19,6 +19,8 @@ export interface Row {
   readonly p999Us: number | null;
   /** CPU time of the measured process per operation, over all its threads. */
   readonly cpuUsPerOp: number | null;
+  /** The `medianRatio` of that CPU time to Redis', or to that of the build in its place. */
+  readonly cpuRatio?: number;
   /** Fraction of a core used by the driver. Near 1, the driver may be the bottleneck. */
   readonly driverCpu: number | null;
   /** The stored size of the value in `compression`, and the peak memory in `container`. */
@@ -54,6 +56,7 @@ export function rounded(row: Row): Row {
     p99Us: digits(row.p99Us, 1),
     p999Us: digits(row.p999Us, 1),
     cpuUsPerOp: digits(row.cpuUsPerOp, 4),
+    ...(row.cpuRatio !== undefined && { cpuRatio: Number(row.cpuRatio.toFixed(3)) }),
     driverCpu: digits(row.driverCpu, 3),
     ...(row.bytes !== undefined && { bytes: row.bytes }),
   };

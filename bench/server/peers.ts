@@ -31,7 +31,13 @@ export async function benchPeers(settings: Settings): Promise<Row[]> {
     const name = `peers ${binary.name} ${scenario.name}`.replaceAll(/[^\w.]+/g, '-');
     writeResult(`${name.toLowerCase()}.hgrm`, distribution(latencies));
   }
-  return results.map(rowOf);
+  const redis = others.find(({ id }) => id === 'redis');
+  return results.map((result) => {
+    if (redis === undefined) return rowOf(result);
+    const theirs = counterpart(results, redis, result.scenario).rounds;
+    const cpuRatio = medianRatio(result.rounds.map(cpuUsOf), theirs.map(cpuUsOf));
+    return { ...rowOf(result), cpuRatio };
+  });
 }
 
 /** The result of `other` in the same scenario, or at the same depth if it has no frames. */

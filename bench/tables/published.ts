@@ -32,11 +32,16 @@ const FILES = [
   'tier',
   'cluster',
   'cluster-large',
+  'cluster-quorum',
   'jobs',
   'threads',
   'plain-client',
   'everyday',
   'application',
+  'client',
+  'near-cache',
+  'embedded',
+  'container',
 ];
 
 function publishedFile(name: string): string {

@@ -1,4 +1,6 @@
 /** The tables that pick single figures from the benchmarks, among them that of the README. */
+import { MIB } from '../../src/base/sizes.js';
+import { LIMIT_MIB } from '../cluster/container.js';
 import { type Row, rateText } from '../lib/report.js';
 import { caption, markdownTable } from './page.js';
 import { readPublished } from './published.js';
@@ -47,6 +49,7 @@ const COMMANDS: Readonly<Record<string, string>> = {
   application: 'features',
   cluster: 'cluster replication',
   'cluster-large': 'cluster large',
+  'cluster-quorum': 'cluster quorum',
 };
 const commandOf = (bench: string): string => `\`${COMMANDS[bench] ?? bench}\``;
 
@@ -57,10 +60,13 @@ function rowOf(bench: string, scenario: RegExp, system: string): Row {
   return row;
 }
 
-function cellsOf([title, bench, scenario, { of, text }]: Line): string[] {
+function cellsOf([title, bench, scenario, measure]: Line, peer = 'redis'): string[] {
+  const { of, text } = measure;
   const figureOf = (system: string): number => of(rowOf(bench, scenario, system)) ?? Number.NaN;
-  const [ours, theirs] = [figureOf('orlop'), figureOf('redis')];
-  return [title, text(ours), text(theirs), (ours / theirs).toFixed(2), commandOf(bench)];
+  const [ours, theirs] = [figureOf('orlop'), figureOf(peer)];
+  const { cpuRatio } = rowOf(bench, scenario, 'orlop');
+  const ratio = measure === CPU && cpuRatio !== undefined ? cpuRatio : ours / theirs;
+  return [title, text(ours), text(theirs), ratio.toFixed(2), commandOf(bench)];
 }
 
 function threadsSentence(): string {
@@ -73,8 +79,13 @@ function threadsSentence(): string {
 export function summaryTable(): string {
   const redis = rowOf('peers', /./, 'redis').server ?? 'Redis';
   const head = ['', 'Orlop', redis, 'ratio', '`npm run bench --`'];
-  const legend = 'Medians of alternating rounds, on two cores that the servers share with the load';
-  const table = markdownTable(head, LINES.map(cellsOf));
+  const legend =
+    'Medians of alternating rounds, on two cores that the servers share with the load. ' +
+    "Ratios of the servers' CPU time are taken within each round";
+  const table = markdownTable(
+    head,
+    LINES.map((line) => cellsOf(line)),
+  );
   return [table, threadsSentence(), caption(legend, [readPublished('peers')])].join('\n\n');
 }
 
@@ -97,7 +108,16 @@ type Choice = readonly [...Line, without: RegExp];
 
 const CHOICES: readonly Choice[] = [
   ['a second thread: Redis commands a second', 'threads', / SETs, 2 /, RATE, / SETs, 1 /],
-  ['three copies: CPU per request', 'cluster', /3 replicas$/, CPU, /1 node$/],
+  ['three copies, via any node: CPU per request', 'cluster', /3 replicas$/, CPU, /1 node$/],
+  ['the level `quorum`: CPU per GET', 'cluster-quorum', /GET, 64 .*quorum$/, CPU, /GET, 64 .*one$/],
+  ['the same per SET', 'cluster-quorum', /SET, 64 .*quorum$/, CPU, /SET, 64 .*one$/],
+  [
+    'a near cache: time per read of a small object',
+    'near-cache',
+    /^near cache hit, object$/,
+    CPU,
+    /remote read, object$/,
+  ],
   ['a data log: CPU per request', 'log', /everysec$/, CPU, /^log depth 64, no persistence$/],
   [
     '`--fsync always`: requests a second, without pipelining',
@@ -119,4 +139,30 @@ export function ratiosTable(): string {
   const table = markdownTable(['', 'with', 'without', 'ratio', '`npm run bench --`'], lines);
   const results = CHOICES.map(([, bench]) => readPublished(bench));
   return `${table}\n\n${caption('Medians of the rounds', results)}`;
+}
+
+const LIBRARIES: readonly (readonly [Line, peer: string])[] = [
+  [['GETs a second with 64 callers, against node-redis', 'client', /^read/, RATE], 'redis'],
+  [['the same for SETs', 'client', /^write/, RATE], 'redis'],
+  [
+    ['in-process: CPU per `get` of a string, against `lru-cache`', 'embedded', /get random/, CPU],
+    'lru-cache',
+  ],
+  [['the same per `set`', 'embedded', /set random/, CPU], 'lru-cache'],
+];
+
+export function librariesTable(): string {
+  const lines = LIBRARIES.map(([line, peer]) => cellsOf(line, peer));
+  const table = markdownTable(['', 'Orlop', 'other', 'ratio', '`npm run bench --`'], lines);
+  const results = LIBRARIES.map(([[, bench]]) => readPublished(bench));
+  return `${table}\n\n${caption('Medians of the rounds', results)}`;
+}
+
+export function containerSentence(): string {
+  const results = readPublished<Row>('container');
+  const peakMib = Math.max(...results.rows.map(({ bytes = Number.NaN }) => bytes)) / MIB;
+  const subject = `Under floods, a node with a memory limit of ${LIMIT_MIB} MiB`;
+  const note = caption("Resident memory, including Node's binary", [results]);
+  const command = '`npm run bench -- container`';
+  return `${subject} peaks at ${peakMib.toFixed(0)} MiB (${command}).\n\n${note}`;
 }

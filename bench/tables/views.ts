@@ -6,7 +6,13 @@ import { PIPELINED, SCENARIOS } from '../server/scenarios.js';
 import { labelOf, type MemoryRow as PeerMisses } from '../trace/peers/equalMemory.js';
 import { caption, markdownTable } from './page.js';
 import { readPublished } from './published.js';
-import { ratiosTable, restartsTable, summaryTable } from './summary.js';
+import {
+  containerSentence,
+  librariesTable,
+  ratiosTable,
+  restartsTable,
+  summaryTable,
+} from './summary.js';
 
 type View = () => string;
 
@@ -24,8 +30,6 @@ function cpuText(row: Row | undefined): string {
   if (row?.cpuUsPerOp === undefined || row.cpuUsPerOp === null) return MISSING;
   return `${row.cpuUsPerOp.toFixed(2)} µs`;
 }
-
-const times = (ours: number, theirs: number): string => (ours / theirs).toFixed(2);
 
 /** The names of the servers in `rows`, with versions, in order of appearance. */
 function serversOf(rows: readonly Pick<Row, 'system' | 'server'>[]): string[] {
@@ -59,8 +63,9 @@ function cpuView(name: string, isShown = (_workload: string) => true, whose = 's
     );
     const lines = [...new Set(rows.map(({ scenario }) => scenario))].map((scenario) => {
       const [ours, theirs] = rows.filter((row) => row.scenario === scenario);
-      const ratio = times(ours?.cpuUsPerOp ?? Number.NaN, theirs?.cpuUsPerOp ?? Number.NaN);
-      return [scenario.slice(name.length + 1), cpuText(ours), cpuText(theirs), ratio];
+      const ratio =
+        ours?.cpuRatio ?? (ours?.cpuUsPerOp ?? Number.NaN) / (theirs?.cpuUsPerOp ?? Number.NaN);
+      return [scenario.slice(name.length + 1), cpuText(ours), cpuText(theirs), ratio.toFixed(2)];
     });
     const head = [`${whose} CPU per operation`, ...serversOf(rows), 'ratio'];
     return withCaption(
@@ -160,11 +165,13 @@ const VIEWS: Readonly<Record<string, View>> = {
   summary: summaryTable,
   peers,
   application: cpuView('application', undefined, 'application'),
+  libraries: librariesTable,
   commands,
   'plain-client': plainClient,
   everyday: cpuView('everyday'),
   jobs: cpuView('jobs'),
   memory,
+  container: containerSentence,
   'trace-peers': tracePeers,
   'cluster-large': restartsTable,
   ratios: ratiosTable,
