@@ -88,8 +88,11 @@ function spread(text: string, isSplit: boolean, create: (shape: Partial<Shape>) 
   });
 }
 
-function dataCommands(): Case[] {
-  return KEYSPACE_COMMANDS.map(({ name, example: text }) => {
+const usesStream = ({ example: text }: { readonly example: string }): boolean =>
+  fixturesOf(parseExample(text)).includes('stream');
+
+function dataCommands(commands = KEYSPACE_COMMANDS): Case[] {
+  return commands.map(({ name, example: text }) => {
     const isCommon = COMMON_COMMANDS.includes(name);
     return {
       name: `${isCommon ? 'common' : 'other'}: ${titleOf(name)}`,
@@ -229,13 +232,16 @@ function plan(): Plan {
     { name: 'MGET of 100 keys', open: spread(mget, true, (shape) => example(mget, shape)) },
     { name: 'DEL of 10 keys', open: deleting },
     ...scripts,
-    ...dataCommands(),
+    ...dataCommands(KEYSPACE_COMMANDS.filter((it) => !usesStream(it))),
   ];
   const withLocalReads = dataCommands()
     .filter(({ means }) => means?.includes(COMMON))
     .map((it) => ({ ...it, name: it.name.replace('common', 'local reads'), means: [LOCAL_READS] }));
   return [
     [SETUPS.forwarding, cases],
+    // The streams take two thirds of a node's memory, so they get new nodes.
+    // The tombstones of the earlier rows would fill the rest, and a full node evicts keys.
+    [SETUPS.forwarding, dataCommands(KEYSPACE_COMMANDS.filter(usesStream))],
     [LOCAL_READS_SETUP, withLocalReads],
   ];
 }
