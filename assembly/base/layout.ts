@@ -344,6 +344,8 @@ export const L_INSERTING: u32 = 100;
 export const L_REVIVING: u32 = 104;
 /** Odd while the lane stores a transaction of another database: see `consistentCut.ts`. */
 export const L_COMMIT_WORD: u32 = 108;
+/** The bytes of filler, perhaps 0, before the feed's latest record at the front of its ring. */
+export const L_FEED_FILLER: u32 = 112;
 /** The draft whose nodes this lane is passing to its key, 0 = none: see `commands/draft.ts`. */
 export const L_COMMITTED_DRAFT: u32 = 120;
 /**

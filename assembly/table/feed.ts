@@ -43,8 +43,8 @@ import { COUNTER_FEED_DEFERRED, count } from "../base/counters";
 import { CLEAR_ALL, databaseOf } from "../base/database";
 import {
   FEED_KEYS_ONLY, FEED_LOG, FEED_PEERS, FEED_WATCH, H_FEED_CONSUMERS, H_TICKET, L_CACHE_RECORDS,
-  L_EDITED, L_FEED_HEAD, L_FEED_PEERS_TAIL, L_FEED_PREPARED, L_FEED_TAIL, RECORD_HEADER_BYTES,
-  feedAt_, feedBytes_, feedRing, feedWindowBytes, laneAt, laneBlock,
+  L_EDITED, L_FEED_FILLER, L_FEED_HEAD, L_FEED_PEERS_TAIL, L_FEED_PREPARED, L_FEED_TAIL,
+  RECORD_HEADER_BYTES, feedAt_, feedBytes_, feedRing, feedWindowBytes, laneAt, laneBlock,
 } from "../base/layout";
 import {
   ENCODING_PART, STATUS_BUSY, STATUS_NO_SPACE, STATUS_OK, TYPE_SIBLINGS,
@@ -225,6 +225,7 @@ function reserveRecord(bytes: u32, isOfDurable: bool): u32 {
     head += filler;
   }
   const record = feedAt_ + (head & (feedBytes_ - 1));
+  if (record == feedAt_) store<u32>(laneAt, filler, L_FEED_FILLER);
   store<u32>(record, 0);
   store<u32>(laneAt, head + bytes, L_FEED_PREPARED);
   if (isOfDurable) beginDurableWrite();

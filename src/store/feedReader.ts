@@ -100,6 +100,7 @@ export class FeedReader {
   readonly #headWord: number;
   readonly #tailWord: number;
   readonly #preparedWord: number;
+  readonly #fillerWord: number;
   readonly #cutWord: number;
   readonly #commitWord: number;
   readonly #cacheRecordsWord: number;
@@ -127,6 +128,7 @@ export class FeedReader {
     const wordOf = (name: string): number =>
       this.#headWord + (core.constant(name) - core.constant('L_FEED_HEAD')) / 4;
     this.#preparedWord = wordOf('L_FEED_PREPARED');
+    this.#fillerWord = wordOf('L_FEED_FILLER');
     this.#cutWord = wordOf('L_CUT_WORD');
     this.#commitWord = wordOf('L_COMMIT_WORD');
     this.#cacheRecordsWord = wordOf('L_CACHE_RECORDS');
@@ -255,14 +257,15 @@ export class FeedReader {
     return this.bytesAfter(this.#position) > this.#ringMask / 2;
   }
 
-  /** Bytes published but not released, excluding a padding record at the tail. */
+  /** Bytes published but not released, excluding padding, which can be most of the ring. */
   get pendingBytes(): number {
     const words = this.#words;
     const tail = Atomics.load(words, this.#tailWord);
     const pending = (Atomics.load(words, this.#headWord) - tail) >>> 0;
-    if (pending === 0) return 0;
-    const word = (this.#ringAt + (tail & this.#ringMask)) >>> 2;
-    return isPadding(words[word + 1] ?? 0) ? pending - (words[word] ?? 0) : pending;
+    const bytesToEnd = this.#ringMask + 1 - (tail & this.#ringMask);
+    if (pending <= bytesToEnd) return pending;
+    // If another thread has moved the tail meanwhile, the padding may be that of a later lap.
+    return pending - Math.min(bytesToEnd, Atomics.load(words, this.#fillerWord));
   }
 
   /**

@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
 import { InputError } from '../../../src/base/errors.js';
+import { RECORD_HEADER_BYTES } from '../../../src/store/feedReader.js';
 import { mergeOf, readChanges } from '../../model/support/replay.js';
 import { describeBuilds } from '../../support/builds.js';
 import { MIB, type Rig, START_MS } from '../../support/rig.js';
@@ -153,6 +154,23 @@ describeBuilds('the change feed', (open) => {
     const next = rig.onLane(1);
     next.lane.recoverLane(0, next.nowMs);
     expect(readChanges(feed).map((change) => textOf(change.key))).toEqual(['last']);
+  });
+
+  test('counts no padding as pending, wherever the ring restarts', () => {
+    const rig = open({ feedBytes: 8 * MIB, feedWindowBytes: 65_536 });
+    rig.arena.publish(true);
+    const feed = rig.arena.openFeed(0);
+    const pending: number[] = [];
+    for (let n = 0; n < 500; n++) {
+      const recordBytes = 8 * (5 + ((n * 7919) % 1000));
+      const value = 'x'.repeat(recordBytes - RECORD_HEADER_BYTES - 'key'.length);
+      expect(rig.set('key', value).status).toBe(STATUS.OK);
+      pending.push(recordBytes);
+      expect(feed.pendingBytes).toBe(pending.reduce((sum, bytes) => sum + bytes));
+      // The backlog varies from none to four records.
+      for (; pending.length > n % 5; pending.shift()) feed.next();
+      feed.release();
+    }
   });
 
   test('defers writes while full and resumes once it is read', () => {
