@@ -12,6 +12,7 @@ import { TestCluster } from '../support/testCluster.js';
 
 const STRATEGIES = byTier({ ci: ['multi-master'], nightly: ['multi-master', 'primary-replica'] });
 const CALLERS = 8;
+const BATCH_KEYS = 1000;
 const KILLS = byTier({ ci: 2, nightly: 3 });
 const NAMES = 'abcde';
 
@@ -43,6 +44,14 @@ async function loseTwo(
   await waitForView(cluster.at(survivor), view.join(', '));
   await cluster.at(lost).stop('SIGKILL');
   await cluster.launch(lost);
+}
+
+/** All calls at once could keep a new node busy for so long that its peers demote it. */
+async function mapInBatches<T>(keys: string[], call: (key: string) => Promise<T>): Promise<T[]> {
+  const results: T[] = [];
+  for (let at = 0; at < keys.length; at += BATCH_KEYS)
+    results.push(...(await Promise.all(keys.slice(at, at + BATCH_KEYS).map(call))));
+  return results;
 }
 
 /** Clients that write at `quorum` and record any `quorum` read that misses such a write. */
@@ -183,7 +192,7 @@ describe('a node that restarts empty after a crash', () => {
       cluster.servers.map(({ url }) => url),
       options,
     );
-    await Promise.all(keys.map((key) => client.set(key, key)));
+    await mapInBatches(keys, (key) => client.set(key, key));
     await client.close();
     for (const n of [2, 1, 0]) {
       await cluster.at(n).stop();
@@ -191,7 +200,7 @@ describe('a node that restarts empty after a crash', () => {
       await expect.poll(() => cluster.isReady(n)).toBe(true);
     }
     const again = connect(cluster.at(0).url, options);
-    const found = await Promise.all(keys.map((key) => again.get(key)));
+    const found = await mapInBatches(keys, (key) => again.get(key));
     await again.close();
     expect(found).toEqual(keys);
   });
