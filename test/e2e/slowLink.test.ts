@@ -106,6 +106,11 @@ async function withRedis(port: number): Promise<unknown[]> {
   ).flat();
 }
 
+async function expectNoProblems(transfers: readonly Promise<unknown[]>[]): Promise<void> {
+  const problems = await Promise.all(transfers.map((it) => it.catch((error) => [error])));
+  expect(problems.map(String)).toEqual(transfers.map(() => ''));
+}
+
 it('no protocol takes a slow transfer for a stalled connection', async () => {
   const certificate = await makeCertificate();
   const tlsFlags = writeCertificate(tempDir(), 'node', certificate);
@@ -118,14 +123,15 @@ it('no protocol takes a slow transfer for a stalled connection', async () => {
       startTemporaryServer({ flags: [...FLAGS, '--listener', name, ...tlsFlags], tls }),
     ),
   ]);
-  const transfers = [
+  // The links run in this process, and go silent for seconds if all transfers keep it busy at once.
+  await expectNoProblems([
     withClient(plain.port),
     ...secure.map(({ port }) => withClient(port, tls.ca)),
+  ]);
+  await expectNoProblems([
     withAdapter(webSocketAdapter, plain.port),
     withAdapter(grpcAdapter, plain.grpcPort),
     withAdapter(thriftBinaryAdapter, plain.thriftPort),
     withRedis(plain.respPort),
-  ];
-  const problems = await Promise.all(transfers.map((it) => it.catch((error) => [error])));
-  expect(problems.map(String)).toEqual(transfers.map(() => ''));
+  ]);
 });
