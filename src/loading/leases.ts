@@ -79,8 +79,11 @@ const POLL_MS = 1000;
  * waiter gives up only when the lease ends, or no owner has served a read for this long.
  */
 const OUTAGE_MS = 10_000;
-/** NO_MASTER for longer than a hand-over takes means that the nodes have no majority. */
-const HANDOVER_MS = 3000;
+/**
+ * NO_MASTER for this long means that the nodes have no majority. They also send it while they
+ * replace a crashed master, which takes about half as long by default.
+ */
+const HANDOVER_MS = 6000;
 /** A holder renews at least this often, which is also how soon it learns that its load is void. */
 const MAX_RENEWAL_PERIOD_MS = 1000;
 const NODE_FAILURES = [

@@ -431,7 +431,8 @@ describe('among several clients', () => {
     await late.end('late');
     expect(late.result.value).toBe('late');
     await holder.end('first');
-    await fleet.wait(3);
+    // A new master can take well over the usual three seconds, and the waiter has to outlast that.
+    await fleet.wait(6);
     expect([holder.result.value, waiter.loader.calls]).toEqual(['first', 0]);
     await fleet.wait(1);
     expect(waiter.loader.calls).toBe(1);
