@@ -80,10 +80,10 @@ const POLL_MS = 1000;
  */
 const OUTAGE_MS = 10_000;
 /**
- * NO_MASTER for this long means that the nodes have no majority. They also send it while they
- * replace a crashed master, which takes about half as long by default.
+ * A waiter gives up after this long of NO_MASTER, because the nodes then seem to lack a majority.
+ * They also send that status while they replace a crashed master, by default for half as long.
  */
-const HANDOVER_MS = 6000;
+const NO_MASTER_WAIT_MS = 6000;
 /** A holder renews at least this often, which is also how soon it learns that its load is void. */
 const MAX_RENEWAL_PERIOD_MS = 1000;
 const NODE_FAILURES = [
@@ -170,7 +170,7 @@ class WaitDeadline {
     const { clock } = this.#deps;
     if (this.remainingMs <= 0 || !NODE_FAILURES.some((kind) => error instanceof kind)) return false;
     if (error instanceof UnavailableError && error.code === 'NO_MASTER')
-      this.#endMs = Math.min(this.#endMs, clock.monotonicMs() + HANDOVER_MS);
+      this.#endMs = Math.min(this.#endMs, clock.monotonicMs() + NO_MASTER_WAIT_MS);
     const options = { ...call, level: 'one', nearCache: false } as const;
     this.#deps.submit(metaRequest(key), readExists, options).then(() => {
       this.#respondedMs = clock.monotonicMs();

@@ -46,7 +46,10 @@ async function loseTwo(
   await cluster.launch(lost);
 }
 
-/** All calls at once could keep a new node busy for so long that its peers demote it. */
+/**
+ * Runs `call` for one batch of keys at a time, because all calls at once could keep a new node busy
+ * for so long that its peers demote it.
+ */
 async function mapInBatches<T>(keys: string[], call: (key: string) => Promise<T>): Promise<T[]> {
   const results: T[] = [];
   for (let at = 0; at < keys.length; at += BATCH_KEYS)

@@ -431,7 +431,7 @@ describe('among several clients', () => {
     await late.end('late');
     expect(late.result.value).toBe('late');
     await holder.end('first');
-    // A new master can take well over the usual three seconds, and the waiter has to outlast that.
+    // The waiter has to outlast a failover, which can take well over the usual three seconds.
     await fleet.wait(6);
     expect([holder.result.value, waiter.loader.calls]).toEqual(['first', 0]);
     await fleet.wait(1);
