@@ -5,6 +5,7 @@
  * commit no topology. A node must not be ready while its clock is skewed.
  */
 import { setTimeout as wait } from 'node:timers/promises';
+import { sumOf } from '../../../../src/base/sum.js';
 import { checkConvergence, checkQuorumReads } from '../convergence.js';
 import { runWithFault, type ScenarioContext } from '../faultUnderLoad.js';
 import { type Nodes, nameOf, until } from '../nodes.js';
@@ -13,7 +14,7 @@ import type { Skew } from '../skew.js';
 const KEYS = 400;
 const WRITERS = 8;
 const PAUSE_MS = 10;
-const EQUAL_MS = 30_000;
+const REPAIRED_MS = 30_000;
 const AHEAD_MS = 288_000;
 
 /** Pauses one of three nodes with SIGSTOP under load, then resumes it. */
@@ -137,24 +138,30 @@ export async function partition(context: ScenarioContext): Promise<void> {
   }
   if (results.failed > 0) results.problems.push(`${results.failed} writes at level one failed`);
   await checkConvergence({ ...context, sinceMs: healedMs });
-  await compareDigests(nodes, isolated, others);
-  results.measurements.digestsEqualMs = Math.round(performance.now() - healedMs);
-  if (context.idleMachine && results.measurements.digestsEqualMs > EQUAL_MS)
-    results.problems.push('digests converged too slowly');
+  const fetched = await repairWithEachPeer(nodes, isolated, others);
+  if (fetched !== 0) results.problems.push(`repair fetched ${fetched} items after convergence`);
+  results.measurements.repairedMs = Math.round(performance.now() - healedMs);
+  if (context.idleMachine && results.measurements.repairedMs > REPAIRED_MS)
+    results.problems.push('the repairs ended too late');
 }
 
 /**
- * Waits until anti-entropy finds equal digests twice. Pausing `target` makes the other nodes repair
- * with each other, and resuming it makes them repair with `target`.
+ * Makes `others` repair from each other by pausing `target`, and from `target` by resuming it.
+ * Returns the items that they have fetched. Their digests may differ even if their keys do not,
+ * because a node reuses a hash tree that it built before the last hints arrived.
  */
-async function compareDigests(nodes: Nodes, target: number, others: number[]): Promise<void> {
-  const equalCount = async (n: number): Promise<number> =>
-    (await nodes.metric(n, 'orlop_repair_equal_total')) ?? 0;
-  const awaitEqualAfter = async (event: () => unknown): Promise<void> => {
-    const before = await Promise.all(others.map(equalCount));
+async function repairWithEachPeer(nodes: Nodes, target: number, others: number[]): Promise<number> {
+  const total = async (n: number, name: 'runs' | 'items'): Promise<number> =>
+    (await nodes.metric(n, `orlop_repair_${name}_total`)) ?? Number.NaN;
+  const fetchedItems = async (): Promise<number> =>
+    sumOf(await Promise.all(others.map((n) => total(n, 'items'))), (items) => items);
+  const awaitRepairsAfter = async (event: () => unknown): Promise<void> => {
+    const before = await Promise.all(others.map((n) => total(n, 'runs')));
     await event();
     for (const [at, n] of others.entries()) {
-      await until('digests are equal', async () => (await equalCount(n)) > (before[at] ?? 0));
+      const hasRepaired = async (): Promise<boolean> =>
+        (await total(n, 'runs')) > (before[at] ?? 0);
+      await until(`${nameOf(n)} has completed a repair`, hasRepaired);
     }
   };
   const awaitState = async (state: string): Promise<void> => {
@@ -166,11 +173,13 @@ async function compareDigests(nodes: Nodes, target: number, others: number[]): P
     }
   };
   await awaitState('alive');
-  await awaitEqualAfter(async () => {
+  const before = await fetchedItems();
+  await awaitRepairsAfter(async () => {
     await nodes.freeze(target);
     await awaitState('dead');
   });
-  await awaitEqualAfter(() => nodes.thaw(target));
+  await awaitRepairsAfter(() => nodes.thaw(target));
+  return (await fetchedItems()) - before;
 }
 
 /** Sets one node's clock far ahead under load, then corrects it. */
