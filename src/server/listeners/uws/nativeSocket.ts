@@ -69,8 +69,10 @@ export class NativeSocket implements Socket {
         if (result === BUFFERED) this.#waiting = new Fifo();
         return result;
       }
-      if (this.#sendFragments(bytes)) return this.#socket.getBufferedAmount() ? BUFFERED : SENT;
+      const hasEnded = this.#sendFragments(bytes);
+      if (this.#socket.getBufferedAmount() === 0) return SENT;
       this.#waiting = new Fifo();
+      if (hasEnded) return BUFFERED;
     } else if (this.getBufferedAmount() > this.#buffers.maxBufferedBytes) return DROPPED;
     this.#waiting.push(new Uint8Array(bytes));
     this.#waitingBytes += bytes.length + WAITING_OVERHEAD_BYTES;

@@ -75,6 +75,16 @@ test.each([0, ALLOWANCE_BYTES])(
   },
 );
 
+test('a message waits behind a last fragment that the kernel has not taken', () => {
+  const { socket, wire, read } = open({ ...createBuffers(), spareBytes: 0 });
+  read(MIN_FRAGMENT_BYTES);
+  socket.send(new Uint8Array(2 * MIN_FRAGMENT_BYTES));
+  socket.send(new Uint8Array(100));
+  read(2 * MIN_FRAGMENT_BYTES);
+  expect(wire.peakBytes).toBe(MIN_FRAGMENT_BYTES);
+  expect(wire.messages.map(({ length }) => length)).toEqual([2 * MIN_FRAGMENT_BYTES, 100]);
+});
+
 test('waiting output counts as buffered, up to the limit', () => {
   const { socket, read } = open({ ...createBuffers(), maxBufferedBytes: 500_000 });
   const results = [1, 2, 3].map(() => socket.send(new Uint8Array(300_000)));
