@@ -11,7 +11,7 @@ export const VARIANT_FILES: Readonly<Record<string, string>> = {
   'e2e/accessMatrix': 'e2e/conformance/protocols',
   'e2e/churn': 'e2e/containerMemory',
   'e2e/consoleKeys': 'e2e/console',
-  'e2e/counting/requests': 'unit/pipeline/requestStats/requestTracker',
+  'e2e/counting/requests': 'unit/pipeline/requestStats/requestTracker.slow',
   'e2e/backup/backup': 'e2e/backup/clusterBackup',
   'e2e/persistence/calls': 'e2e/calls',
   'e2e/durable/backupMoment': 'e2e/backup/clusterBackup',

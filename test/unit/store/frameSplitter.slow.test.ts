@@ -9,7 +9,7 @@ import { createMemory, loadCore } from '../../../src/store/wasm.js';
 import { replayLine, seed } from '../../support/seed.js';
 import { concat, encodeFrame, encodeRequest, OP, type Request } from '../../support/wire.js';
 
-const FILE = 'test/unit/store/frameSplitter.test.ts';
+const FILE = 'test/unit/store/frameSplitter.slow.test.ts';
 const FRAME_BYTES_MAX = 100_000;
 const MALFORMED = 0x100;
 

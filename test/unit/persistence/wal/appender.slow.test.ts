@@ -18,7 +18,7 @@ import { replayLine, seed } from '../../../support/seed.js';
 import { upTo } from '../../../support/stores.js';
 import { LogRig, type LogRigOptions, replay } from '../support/logRig.js';
 
-const FILE = 'test/unit/persistence/wal/appender.test.ts';
+const FILE = 'test/unit/persistence/wal/appender.slow.test.ts';
 
 function open(options: LogRigOptions = {}, write?: (file: FileSink) => FileSink['write']) {
   const log = new LogRig({ lanes: 2, fsync: 'everysec', ...options });

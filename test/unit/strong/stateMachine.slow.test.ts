@@ -23,7 +23,7 @@ import { StateMachine } from '../../../src/strong/stateMachine.js';
 import { PipelineHarness } from '../../support/pipelineHarness.js';
 import { checkProperty } from '../../support/seed.js';
 
-const FILE = 'test/unit/strong/stateMachine.test.ts';
+const FILE = 'test/unit/strong/stateMachine.slow.test.ts';
 
 function command(timeMs: number, request?: Request, wallMs = 0): Uint8Array {
   const time = new Uint8Array(Float64Array.of(timeMs, wallMs).buffer);

@@ -33,7 +33,7 @@ import { byTier } from '../../../support/tier.js';
 import { firstTopology, member } from '../support/clusters.js';
 import { LinkedNode, LinkedPipelines } from '../support/linkedPipelines.js';
 
-const FILE = 'test/unit/cluster/requests/route.test.ts';
+const FILE = 'test/unit/cluster/requests/route.slow.test.ts';
 const STATES = effort * byTier({ quick: 200, nightly: 3000 });
 const REQUESTS_PER_STATE = 30;
 const SELF = 'b';

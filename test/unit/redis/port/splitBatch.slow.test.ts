@@ -37,7 +37,7 @@ it('gives the replies of a single node to random pipelines of batches', async ()
   const commands = batches.flat();
   const single = await connect(newNode(), { hasPeers: false });
   const split = await connect(newNode(), SPLIT_ALL);
-  const replay = replayLine('test/unit/redis/port/splitBatch.test.ts');
+  const replay = replayLine('test/unit/redis/port/splitBatch.slow.test.ts');
   expect(await split(...commands), replay).toEqual(await single(...commands));
 });
 

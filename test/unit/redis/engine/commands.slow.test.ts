@@ -16,7 +16,7 @@ import { decodeElements, packStrings as pack } from '../../../support/packedElem
 import { checkProperty } from '../../../support/seed.js';
 import { TestKeyspace } from '../../../support/testKeyspace.js';
 
-const FILE = 'test/unit/redis/engine/commands.test.ts';
+const FILE = 'test/unit/redis/engine/commands.slow.test.ts';
 const CORRUPT = 'ERR the stored collection is corrupt';
 const TOO_LARGE = 'ERR the value exceeds the size limit of 32 bytes';
 const REPLY_TOO_LARGE = 'ERR the reply would exceed the maximum value size';
