@@ -52,9 +52,12 @@ const cache = attachCache(handle);
 const counters = attachCache(counterHandle);
 const store = Store.attach(handle.store);
 const lane = new Int32Array(handle.lanes).findIndex((word) => word >> 1 === threadId + 1);
+// On Node 20.20, a stack overflow while Node replaces its pool of buffers can make later calls of
+// `Buffer.from(string)` return zeros. So the serializer encodes without that pool.
+const encoder = new TextEncoder();
 const viaSerializer = cache.withSerializer({
   name: 'text',
-  encode: (value) => Buffer.from(String(value)),
+  encode: (value) => encoder.encode(String(value)),
   decode: (bytes) => Buffer.from(bytes).toString(),
 });
 
