@@ -107,6 +107,8 @@ it('a failover runs no call twice, and loses none that a quorum acknowledged', a
   await expect.poll(meta).toHaveProperty('owners');
   const leader = 'abc'.indexOf((await meta()).owners[0]);
   const acknowledged: string[] = [];
+  // A failover on a busy machine can take longer than a call waits for it.
+  const refused: string[] = [];
   let target = Number.POSITIVE_INFINITY;
   const atQuorum = async (socket: RawSocket, command: string): Promise<string> =>
     outcomeOf(await socket.request({ ...callRequest(1, [command]), level: LEVEL_QUORUM }));
@@ -115,8 +117,9 @@ it('a failover runs no call twice, and loses none that a quorum acknowledged', a
     const socket = await survivor(writer);
     for (let n = 0; acknowledged.length < target; n++) {
       const outcome = await atQuorum(socket, `rpush list e${writer}.${n}`);
-      expect(outcome).toMatch(/^(:\d+|OUTCOME_UNKNOWN|UNAVAILABLE|TIMEOUT|BUSY)$/);
+      expect(outcome).toMatch(/^(:\d+|OUTCOME_UNKNOWN|UNAVAILABLE|NO_MASTER|TIMEOUT|BUSY)$/);
       if (outcome.startsWith(':')) acknowledged.push(`e${writer}.${n}`);
+      if (outcome === 'NO_MASTER') refused.push(`e${writer}.${n}`);
     }
   });
   await expect.poll(() => acknowledged.length).toBeGreaterThan(100);
@@ -127,12 +130,13 @@ it('a failover runs no call twice, and loses none that a quorum acknowledged', a
   const reader = await survivor(0);
   const stored = await waitFor(async () => {
     const list = await atQuorum(reader, 'lrange list 0 -1');
-    expect(list).not.toMatch(/^(OUTCOME_UNKNOWN|UNAVAILABLE|TIMEOUT|BUSY)$/);
+    expect(list).not.toMatch(/^(OUTCOME_UNKNOWN|UNAVAILABLE|NO_MASTER|TIMEOUT|BUSY)$/);
     return list.match(/e\d\.\d+/g) ?? [];
   });
   const distinct = new Set(stored);
   expect(distinct.size).toBe(stored.length);
   expect(acknowledged.filter((element) => !distinct.has(element))).toEqual([]);
+  expect(refused.filter((element) => distinct.has(element))).toEqual([]);
 });
 
 it('a forwarded call has the privileges of its user', async () => {
