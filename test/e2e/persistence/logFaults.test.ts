@@ -2,24 +2,27 @@
 
 import { readdirSync } from 'node:fs';
 import { connect } from 'node:net';
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished } from 'vitest';
 import { OP_GET } from '../../../src/protocol/wire.js';
 import { upTo } from '../../support/stores.js';
 import { useTempDir } from '../../support/tempDir.js';
 import { byTier, VARIANT } from '../../support/tier.js';
 import { RawSocket, set } from '../support/rawSocket.js';
-import { startServer, type TestServer } from '../support/server.js';
+import { signalChildren, startServer, type TestServer } from '../support/server.js';
 
 const temp = useTempDir();
 
 /** Starts a node with an strace fault injection, such as `fdatasync:error=EIO:when=7`. */
-function startFaulty(fault: string, ...flags: string[]): Promise<TestServer> {
+async function startFaulty(fault: string, ...flags: string[]): Promise<TestServer> {
   const [call = ''] = fault.split(':');
   const strace = ['strace', '-f', '--seccomp-bpf', '-qq', '-o', '/dev/null', '-e', `trace=${call}`];
-  return startServer({
+  const server = await startServer({
     wrapper: [...strace, '-e', `inject=${fault}`],
     flags: ['--data-dir', temp.dataDir, ...flags],
   });
+  // A node would outlive strace, which in turn ends with its node.
+  onTestFinished(() => signalChildren(server.process, 'SIGKILL'));
+  return server;
 }
 
 const http = async (server: TestServer, path: string, init: RequestInit = {}) => {
@@ -208,7 +211,8 @@ describe('a slow disk', () => {
 
   it('bounds the log backlog and returns BUSY', VARIANT, async () => {
     const flags = ['--fsync', 'everysec', '--max-value', '1mb'];
-    const server = await startFaulty('pwrite64:delay_enter=3000000:when=20..21', ...flags);
+    // Both stalls together must stay below the five seconds after which a disk counts as hung.
+    const server = await startFaulty('pwrite64:delay_enter=2000000:when=20..21', ...flags);
     // Together they write more than the feed holds.
     const sockets = await Promise.all(upTo(24).map(() => RawSocket.connect(server.url)));
     const value = Buffer.alloc(500_000, 'x');
