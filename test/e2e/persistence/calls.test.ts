@@ -107,7 +107,7 @@ it('a failover runs no call twice, and loses none that a quorum acknowledged', a
   await expect.poll(meta).toHaveProperty('owners');
   const leader = 'abc'.indexOf((await meta()).owners[0]);
   const acknowledged: string[] = [];
-  // A failover on a busy machine can take longer than a call waits for it.
+  // A call gets NO_MASTER if the failover outlasts its wait, and must then have written nothing.
   const refused: string[] = [];
   let target = Number.POSITIVE_INFINITY;
   const atQuorum = async (socket: RawSocket, command: string): Promise<string> =>

@@ -20,7 +20,7 @@ async function startFaulty(fault: string, ...flags: string[]): Promise<TestServe
     wrapper: [...strace, '-e', `inject=${fault}`],
     flags: ['--data-dir', temp.dataDir, ...flags],
   });
-  // A node would outlive strace, which in turn ends with its node.
+  // Killing strace would leave the node running, so this kills the node, and strace then exits.
   onTestFinished(() => signalChildren(server.process, 'SIGKILL'));
   return server;
 }

@@ -2,7 +2,7 @@
  * Adapts a uWebSockets.js WebSocket to `Socket`, and bounds the memory that it keeps.
  *
  * uWebSockets.js empties a socket's two buffers without freeing them, so each stays as large as its
- * largest content until the socket closes. That is fast, and a thread's sockets share an allowance
+ * largest content until the socket closes. That is fast, and a thread's sockets share a budget
  * for it. Beyond that, the pages of a received message are returned to the kernel, and a message is
  * sent in small fragments. In any case the output of a slow reader waits here.
  */
@@ -17,7 +17,7 @@ const WAITING_OVERHEAD_BYTES = 192;
 
 /** Shared by the sockets of a thread. */
 export interface SocketBuffers {
-  /** The part of the allowance that no socket has taken. */
+  /** The part of the budget that no socket has taken. */
   spareBytes: number;
   /** Messages are dropped while a socket has more output than this. */
   readonly maxBufferedBytes: number;

@@ -5,9 +5,9 @@ import { MIB } from '../../../base/sizes.js';
 import { type Limits, maxUnreadBytes } from '../../../pipeline/sessions/limits.js';
 import type { SocketBuffers } from './nativeSocket.js';
 
-/** The allowance is this share of the thread's budget for connections, up to a maximum. */
-const ALLOWANCE_SHARE = 1 / 4;
-const MAX_ALLOWANCE_BYTES = 64 * MIB;
+/** The buffers get this share of the thread's budget for connections, up to a maximum. */
+const BUDGET_SHARE = 1 / 4;
+const MAX_BUDGET_BYTES = 64 * MIB;
 
 const MADV_DONTNEED = 4;
 const MADV_NOHUGEPAGE = 15;
@@ -40,7 +40,7 @@ function loadDiscard(): SocketBuffers['discard'] {
 export function createSocketBuffers(limits: Limits): SocketBuffers {
   const connectionBytes = limits.budget?.connectionBytes ?? Number.POSITIVE_INFINITY;
   return {
-    spareBytes: Math.min(MAX_ALLOWANCE_BYTES, ALLOWANCE_SHARE * connectionBytes),
+    spareBytes: Math.min(MAX_BUDGET_BYTES, BUDGET_SHARE * connectionBytes),
     maxBufferedBytes: maxUnreadBytes(limits),
     discard: loadDiscard(),
   };

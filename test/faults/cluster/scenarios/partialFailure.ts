@@ -147,8 +147,8 @@ export async function partition(context: ScenarioContext): Promise<void> {
 
 /**
  * Makes `others` repair from each other by pausing `target`, and from `target` by resuming it.
- * Returns the items that they have fetched. Their digests may differ even if their keys do not,
- * because a node reuses a hash tree that it built before the last hints arrived.
+ * Returns how many items they have fetched. Their digests may differ even if their keys do not,
+ * because a node may reuse a hash tree that it built before the last hints arrived.
  */
 async function repairWithEachPeer(nodes: Nodes, target: number, others: number[]): Promise<number> {
   const total = async (n: number, name: 'runs' | 'items'): Promise<number> =>
@@ -173,13 +173,13 @@ async function repairWithEachPeer(nodes: Nodes, target: number, others: number[]
     }
   };
   await awaitState('alive');
-  const before = await fetchedItems();
+  const fetchedBefore = await fetchedItems();
   await awaitRepairsAfter(async () => {
     await nodes.freeze(target);
     await awaitState('dead');
   });
   await awaitRepairsAfter(() => nodes.thaw(target));
-  return (await fetchedItems()) - before;
+  return (await fetchedItems()) - fetchedBefore;
 }
 
 /** Sets one node's clock far ahead under load, then corrects it. */

@@ -9,7 +9,7 @@ import { BUFFERED, DROPPED, SENT } from '../../../../src/server/websocket/socket
 import { MIN_FRAGMENT_BYTES } from '../../../../src/sockets/frameFastPath.js';
 import { seed } from '../../../support/seed.js';
 
-const ALLOWANCE_BYTES = 100_000;
+const BUDGET_BYTES = 100_000;
 
 /** A socket whose kernel takes `roomBytes`. It records the messages and its largest buffer. */
 function open(buffers = createBuffers()) {
@@ -53,11 +53,11 @@ function open(buffers = createBuffers()) {
 function createBuffers() {
   const discarded: number[] = [];
   const discard = ({ length }: Uint8Array): void => void discarded.push(length);
-  return { spareBytes: ALLOWANCE_BYTES, maxBufferedBytes: 10_000_000, discard, discarded };
+  return { spareBytes: BUDGET_BYTES, maxBufferedBytes: 10_000_000, discard, discarded };
 }
 
-test.each([0, ALLOWANCE_BYTES])(
-  `output arrives in order, and its buffer stays within an allowance of %i (seed ${seed})`,
+test.each([0, BUDGET_BYTES])(
+  `output arrives in order, and its buffer stays within a budget of %i (seed ${seed})`,
   (spareBytes) => {
     const random = seededRandom(seed);
     const { socket, wire, read } = open({ ...createBuffers(), spareBytes });
@@ -94,7 +94,7 @@ test('waiting output counts as buffered, up to the limit', () => {
   expect(socket.getBufferedAmount()).toBe(0);
 });
 
-test('input beyond the allowance is discarded, until a socket returns its part', () => {
+test('input beyond the budget is discarded, until a socket returns its part', () => {
   const buffers = createBuffers();
   const [first, second, closing] = [open(buffers), open(buffers), open(buffers)];
   for (const { socket } of [first, first, second]) socket.receive(new Uint8Array(90_000), true);
@@ -103,7 +103,7 @@ test('input beyond the allowance is discarded, until a socket returns its part',
   first.socket.close();
   second.socket.receive(new Uint8Array(70_000), true);
   second.socket.close();
-  expect(buffers).toMatchObject({ discarded: [90_000], spareBytes: ALLOWANCE_BYTES });
+  expect(buffers).toMatchObject({ discarded: [90_000], spareBytes: BUDGET_BYTES });
 });
 
 test.runIf(process.platform === 'linux')('discarding touches no byte outside the message', () => {
