@@ -105,6 +105,7 @@ const POLL_EVERY_TICKS = 5;
 /** Ticks without a cluster before the first warning. */
 const WARN_AFTER_TICKS = 10;
 const WARN_EVERY_TICKS = 300;
+const UNSAVED_REASON = `waiting for the disk to save ${STATE_FILE_NAME}: it is full or slow`;
 const SECOND_CLUSTER_MESSAGE =
   'a second cluster has the same name and key; clients of the two can hold the same lock';
 
@@ -154,6 +155,8 @@ export class Controller {
   readonly #exchange: StatusExchange;
   readonly #gate: BootstrapGate;
   #gateReason: string | undefined;
+  /** Whether this node has yet to save the cluster that it forms by itself, without the gate. */
+  #isFormingAlone = false;
   /** The tick before which this node's cluster is unconfirmed. */
   #confirmedAtTick = 0;
   #isUnconfirmed = false;
@@ -201,6 +204,7 @@ export class Controller {
       this.#listen();
     }
     this.#cluster = topology.cluster;
+    this.#isFormingAlone = false;
     if (topology.target.members.length > 1) this.#firstPeersMs ??= deps.clock.monotonicMs();
     this.#wasConfirmed ||= !this.#isUnconfirmed;
     // A node that crashed just before its removal may have been made an owner again.
@@ -258,11 +262,16 @@ export class Controller {
     joinCheck?.setJoining(metadata.isDissolved);
     if (known === undefined) onEmptyState?.();
     else this.#onTopology(known);
+    // A standby cannot form a cluster, so it waits at the gate.
+    this.#isFormingAlone = formsAlone === true && gossip.self.weight > 0;
     metadata.start();
     if (formsAlone) metadata.setDiscoveredVoters([gossip.self.id]);
     // At once, so that the version of an upgraded single node can be raised when it is ready.
     else if (known !== undefined && metadata.isAlone) this.#updateOwnEntry(known);
-    this.#timer = this.#deps.timers.every(TICK_MS, () => this.#tick());
+    this.#timer = this.#deps.timers.every(TICK_MS, () => {
+      if (this.#isFormingAlone) this.#reportUnsaved();
+      else this.#tick();
+    });
   }
 
   /** Whether this node was given any node to contact. */
@@ -327,7 +336,7 @@ export class Controller {
     const { metadata } = this;
     this.#gate.onStatus(status);
     if (status.cluster === undefined || status.cluster === metadata.topology?.cluster) return;
-    if (metadata.topology === undefined) metadata.setDiscoveredVoters([]);
+    if (metadata.topology === undefined && !this.#isFormingAlone) metadata.setDiscoveredVoters([]);
     if (!this.#shouldJoin(status)) return;
     // A node with keys goes on serving them, unless it was told to join a cluster.
     if (this.hasSeeds || !this.#hasKeys) this.#listen();
@@ -416,7 +425,7 @@ export class Controller {
   #joinPeers(): string[] {
     const { topology, isDissolved, joinTargets } = this.metadata;
     if (this.#joiningSuspended || this.departures.hasLeft) return [];
-    if (this.#deps.isNameDisputed?.()) return [];
+    if (this.#isFormingAlone || this.#deps.isNameDisputed?.()) return [];
     if (topology !== undefined && !isDissolved) return peersOf(this.#deps.gossip);
     const statuses = this.#exchange.current;
     const targets = statuses.filter(({ id }) => joinTargets.includes(id));
@@ -442,6 +451,14 @@ export class Controller {
     const isNew = nodes.length > 0 && !this.#seesSecondCluster;
     if (isNew) this.#deps.log?.error({ nodes }, SECOND_CLUSTER_MESSAGE);
     this.#seesSecondCluster = nodes.length > 0;
+  }
+
+  /** Takes the place of a tick, so the time of listening for others begins only after the save. */
+  #reportUnsaved(): void {
+    if (this.#gateReason === UNSAVED_REASON) return;
+    this.#gateReason = UNSAVED_REASON;
+    this.#deps.onWaitReason?.(UNSAVED_REASON, false);
+    this.#deps.onWaiting?.(UNSAVED_REASON);
   }
 
   #tick(): void {
