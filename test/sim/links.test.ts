@@ -3,6 +3,7 @@ import { describe, expect, test } from 'vitest';
 import { STATUS } from '../../src/protocol/status.js';
 import { NAMESPACE_STRONG, OP_GET, OP_INCR, OP_SET } from '../../src/protocol/wire.js';
 import { loadScriptEngine } from '../../src/redis/scripting/evalCommands.js';
+import { variants } from '../support/tier.js';
 import { Fleet } from './fleet.js';
 import { type LinkFault, LinkFaults } from './linksScenario.js';
 import { addressOf } from './memberNode.js';
@@ -10,13 +11,15 @@ import { type PathFault, SMALL_PACKET_BYTES } from './network.js';
 import { testAllSeeds } from './seeds.js';
 import { World } from './world.js';
 
-test.each<LinkFault>([
+const FAULTS: readonly LinkFault[] = [
   { protocol: 'TCP', extent: 'to a master' },
   { protocol: 'TCP', extent: 'from a master' },
   { protocol: 'large TCP packets', extent: 'from a master' },
   { protocol: 'UDP and TCP', extent: 'of a link of a master', restart: 'SIGTERM' },
   { protocol: 'UDP', extent: 'of all nodes', restart: 'SIGKILL' },
-])('writes go on after the loss of $protocol $extent', async (fault) => {
+];
+
+test.each(variants(FAULTS))('writes go on after the loss of $protocol $extent', async (fault) => {
   await loadScriptEngine();
   const faults = new LinkFaults(new World(1), 3);
   for (const id of faults.cluster.members) await faults.cluster.start(id);

@@ -1,6 +1,7 @@
 /** Job queues in durable databases and in the cache, with clients beside every node. */
 import { describe } from 'vitest';
+import { VARIANT } from '../support/tier.js';
 import { testAllSeeds } from './seeds.js';
 
 describe('job queues under faults', () => testAllSeeds('queue'));
-describe('job queues on damaged and older data directories', () => testAllSeeds('damage'));
+describe('job queues on damaged and older data directories', VARIANT, () => testAllSeeds('damage'));

@@ -15,6 +15,7 @@ import { DataKeys } from '../../../src/persistence/disk/encryption.js';
 import { type ManifestFile, readManifest } from '../../../src/persistence/format/manifest.js';
 import { readHeader } from '../../../src/persistence/format/manifestCheck.js';
 import { STORED_RELEASES } from '../../support/releases.js';
+import { VARIANT } from '../../support/tier.js';
 import { tempDir } from '../../support/tempDir.js';
 import { orlop } from '../support/cli.js';
 import type { TestServer } from '../support/server.js';
@@ -81,7 +82,8 @@ describe.each(STORED_RELEASES)('the release %s', (release) => {
     }
   });
 
-  it('has its cluster opened, with every write that one of the durable copies has', async () => {
+  const options = release === STORED_RELEASES.at(-1) ? {} : VARIANT;
+  it('has its cluster opened, with every write of any durable copy', options, async () => {
     const { folder, expected } = unpack(release);
     const key = rotateKey(folder);
     const flags = (name: string) => [...flagsOf(folder, name, expected.hasQuotas), ...key];

@@ -24,7 +24,7 @@ const NIGHTLY = [
   'transports-5',
   'many-nodes',
 ];
-/** These have a kind of fault that another scenario has too. */
+/** These have a kind of fault that another scenario or the simulator has too. */
 const VARIANTS = [
   'join-leave',
   'rolling',
@@ -33,6 +33,7 @@ const VARIANTS = [
   'short-cut',
   'stop',
   'lock',
+  'queue',
   'strong-rolling',
   'strong-replace',
   'transports',
