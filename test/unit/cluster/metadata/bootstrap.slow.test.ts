@@ -270,47 +270,50 @@ describe('members that restart without hard state or a join list', () => {
   });
 });
 
-describe.each([false, true])('a node without seeds and with a full disk, durable: %s', (isDurable) => {
-  /** Starts the first host with a disk that has room again after `fullMs`. */
-  function startFull(sim: TestCluster, fullMs: number, options: MetadataNodeOptions = {}): void {
-    const [{ disk }] = sim.hosts as [Host];
-    const join = sim.hosts.map(addressOf);
-    disk.isFull = true;
-    sim.start(0, (at) => (at === 0 ? { isDurable, ...options } : { join }));
-    sim.world.run(fullMs);
-    disk.isFull = false;
-  }
-
-  test.each([1_500, 15_000])('forms its cluster once it has room after %i ms', (fullMs) => {
-    const sim = new TestCluster(1, 1);
-    startFull(sim, fullMs);
-    expect(sim.seen).toEqual(['none']);
-    expect(sim.nodes[0]?.controller.waitReason).toMatch(/^waiting for the disk/);
-    sim.world.run(5_000);
-    expect(sim.seen).toEqual([expect.stringMatching(/ n1$/)]);
-    expect(sim.nodes[0]?.controller.waitReason).toBeUndefined();
-  });
-
-  test('listens for other clusters after it has formed its own', () => {
-    const sim = new TestCluster(1, 1);
-    const confirmations: (string | undefined)[] = [];
-    const onUnconfirmed = (isUnconfirmed: boolean): void => {
-      if (!isUnconfirmed) confirmations.push(...sim.seen);
-    };
-    startFull(sim, 15_000, { onUnconfirmed });
-    sim.world.run(15_000);
-    expect(confirmations).toEqual([expect.stringMatching(/ n1$/)]);
-  });
-
-  test('ends in one cluster with the nodes that have listed it meanwhile', () => {
-    for (const seed of SEEDS) {
-      const sim = new TestCluster(seed, 3);
-      startFull(sim, 30_000);
-      sim.world.run(30_000);
-      expect(sim.seen, `seed ${seed}`).toEqual([expect.stringMatching(/ n1 n2 n3$/)]);
+describe.each([false, true])(
+  'a node without seeds and with a full disk, durable: %s',
+  (isDurable) => {
+    /** Starts the first host with a disk that has room again after `fullMs`. */
+    function startFull(sim: TestCluster, fullMs: number, options: MetadataNodeOptions = {}): void {
+      const [{ disk }] = sim.hosts as [Host];
+      const join = sim.hosts.map(addressOf);
+      disk.isFull = true;
+      sim.start(0, (at) => (at === 0 ? { isDurable, ...options } : { join }));
+      sim.world.run(fullMs);
+      disk.isFull = false;
     }
-  });
-});
+
+    test.each([1_500, 15_000])('forms its cluster once it has room after %i ms', (fullMs) => {
+      const sim = new TestCluster(1, 1);
+      startFull(sim, fullMs);
+      expect(sim.seen).toEqual(['none']);
+      expect(sim.nodes[0]?.controller.waitReason).toMatch(/^waiting for the disk/);
+      sim.world.run(5_000);
+      expect(sim.seen).toEqual([expect.stringMatching(/ n1$/)]);
+      expect(sim.nodes[0]?.controller.waitReason).toBeUndefined();
+    });
+
+    test('listens for other clusters after it has formed its own', () => {
+      const sim = new TestCluster(1, 1);
+      const confirmations: (string | undefined)[] = [];
+      const onUnconfirmed = (isUnconfirmed: boolean): void => {
+        if (!isUnconfirmed) confirmations.push(...sim.seen);
+      };
+      startFull(sim, 15_000, { onUnconfirmed });
+      sim.world.run(15_000);
+      expect(confirmations).toEqual([expect.stringMatching(/ n1$/)]);
+    });
+
+    test('ends in one cluster with the nodes that have listed it meanwhile', () => {
+      for (const seed of SEEDS) {
+        const sim = new TestCluster(seed, 3);
+        startFull(sim, 30_000);
+        sim.world.run(30_000);
+        expect(sim.seen, `seed ${seed}`).toEqual([expect.stringMatching(/ n1 n2 n3$/)]);
+      }
+    });
+  },
+);
 
 describe('seeds', () => {
   /** Starts the first two of three seeds. */
