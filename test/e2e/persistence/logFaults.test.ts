@@ -2,27 +2,25 @@
 
 import { readdirSync } from 'node:fs';
 import { connect } from 'node:net';
-import { describe, expect, it, onTestFinished } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { OP_GET } from '../../../src/protocol/wire.js';
 import { upTo } from '../../support/stores.js';
 import { useTempDir } from '../../support/tempDir.js';
 import { byTier, VARIANT } from '../../support/tier.js';
 import { RawSocket, set } from '../support/rawSocket.js';
-import { signalChildren, startServer, type TestServer } from '../support/server.js';
+import { startServer, type TestServer } from '../support/server.js';
+import { startTemporaryServer } from '../support/temporaryServer.js';
 
 const temp = useTempDir();
 
 /** Starts a node with an strace fault injection, such as `fdatasync:error=EIO:when=7`. */
-async function startFaulty(fault: string, ...flags: string[]): Promise<TestServer> {
+function startFaulty(fault: string, ...flags: string[]): Promise<TestServer> {
   const [call = ''] = fault.split(':');
   const strace = ['strace', '-f', '--seccomp-bpf', '-qq', '-o', '/dev/null', '-e', `trace=${call}`];
-  const server = await startServer({
+  return startTemporaryServer({
     wrapper: [...strace, '-e', `inject=${fault}`],
     flags: ['--data-dir', temp.dataDir, ...flags],
   });
-  // Killing strace would leave the node running, so this kills the node, and strace then exits.
-  onTestFinished(() => signalChildren(server.process, 'SIGKILL'));
-  return server;
 }
 
 const http = async (server: TestServer, path: string, init: RequestInit = {}) => {
