@@ -262,7 +262,7 @@ function createMasters(context: Context, { links, controller, data }: Base) {
     handover,
     record,
     mayBeMissingWritesFrom: (id) => recoveryGate.needsRepairFrom(id),
-    hasDurableWrites: () => data.durable?.hasCaughtUp() ?? true,
+    hasDurableWrites: () => data.durable?.consent.hasCaughtUp() ?? true,
     propose: (change) => controller.metadata.propose(change),
   });
   return { lease, handover, failover };
@@ -300,6 +300,7 @@ function createServices(
   const rebalancer = new Rebalancer({
     ...shared,
     stream: (request) => data.repairs.operations.stream(request),
+    durable: () => data.durable?.consent,
     bootId: gossip.self.bootId,
     // The migration must wait, because this node rejects older keys until its clears have ended.
     isRecovering: () => progress.replicaState.isRecovering || data.clusterClear.hasLocalClears,
@@ -340,7 +341,7 @@ function shutdownOf(
       const endMs = clock.monotonicMs() + timeoutMs;
       const attempt = (leftMs = Math.max(0, endMs - clock.monotonicMs())): void => {
         // Half of the time goes to an owner without which a durable database would lose its quorum.
-        if (leftMs > timeoutMs / 2 && data.durable?.awaitsRestoration)
+        if (leftMs > timeoutMs / 2 && data.durable?.consent.awaitsRestoration)
           timers.after(RESTORATION_POLL_MS, attempt);
         else failover.stepDown(leftMs, done);
       };

@@ -10,7 +10,6 @@
  */
 import { backoffMs } from '../../base/backoff.js';
 import { coalesce } from '../../base/coalesce.js';
-import * as field from '../../base/fieldCodec.js';
 import { SLOTS } from '../../base/slot.js';
 import { attempt, runTask, type Task } from '../../base/task.js';
 import type { Timer } from '../../base/timers.js';
@@ -32,12 +31,13 @@ import type { ClusterClear } from '../repair/clusterClear.js';
 import { PHASE, SERVES } from '../shared/durableState.js';
 import { Forwarder, type ForwarderDeps } from '../transport/forwarder.js';
 import { RPC_TOPICS, type Rpc } from '../transport/rpc.js';
+import { askAll } from './askAll.js';
+import { Consent, type ConsentTerm } from './consent.js';
 import type { DurableContext } from './context.js';
 import { CutReader } from './cutReader.js';
 import { Delegator } from './delegator.js';
 import { type DurableStatus, durableStatusOf, type TermState } from './durableStatus.js';
 import { Master } from './master.js';
-import { restorationCodec } from './messages.js';
 import { PartitionLogs } from './partitionLogs.js';
 import { StampExchange, type StampExchangeDeps } from './stampExchange.js';
 import { firstTermOf, Takeover } from './takeover.js';
@@ -68,22 +68,16 @@ export interface DurableReplicationDeps
  * This node's progress under one topology version, which is not the term of a position. Times are
  * on the monotonic clock.
  */
-interface Term extends TermState {
-  readonly topology: Topology;
+interface Term extends TermState, ConsentTerm {
   readonly digest: string;
   readonly databases: number;
   readonly sets: ReadonlyMap<number, ReplicaSet>;
-  readonly distinctSets: readonly ReplicaSet[];
   readonly startMs: number;
   /** The first round that began after all threads had the topology. */
   firstRound: number | undefined;
   isSettled: boolean;
-  /**
-   * The peers' answers to two questions of `askAll`: whether they have settled, and whether they
-   * consent to this node's restoration. An answer is false while it is awaited.
-   */
+  /** Whether each peer has settled; see `askAll`. */
   readonly settledPeers: Map<string, boolean>;
-  readonly promises: Map<string, boolean>;
   takeovers: number;
   /** When the next takeover may start. Infinity while one is running. */
   takeoverAtMs: number;
@@ -97,7 +91,6 @@ const HANDOVER_MS = 1_000;
 const STALLED_MS = 2_000;
 /** How long a call of `hurry` has an effect. */
 const URGENT_MS = 100;
-const RPC_TIMEOUT_MS = 500;
 /** Every release that supports this cluster version lists its durable databases in the topology. */
 const LISTS_DURABLE_SINCE = 3;
 
@@ -109,6 +102,7 @@ const schemeOf = ({ topology: { cluster, target }, databases }: Term): string =>
   `${cluster} ${databases} ${databases & (target.unsharded ?? 0)} ${target.ranges.length}`;
 
 export class DurableReplication {
+  readonly consent: Consent;
   readonly #deps: DurableReplicationDeps;
   readonly #context: DurableContext;
   readonly #forwarder: Forwarder;
@@ -159,7 +153,7 @@ export class DurableReplication {
       arenas: deps.store.arenas.length,
       forwarder: this.#forwarder,
       clears: () => this.#reader.clears,
-      migrationRate: () => deps.migrationRate() / this.masters.length,
+      migrationRate: () => deps.migrationRate() / this.consent.masters.length,
       isUrgent: () => this.isUrgent,
       afterCut: (callback) => {
         this.#cutWaiters.push(callback);
@@ -171,6 +165,8 @@ export class DurableReplication {
       onAck: () => this.#delegator.delegateIfAtRest(),
       mayDefer: () => !this.#delegator.isSteady,
     });
+    const term = (): Term => this.#term;
+    this.consent = new Consent({ ...deps, forwarder: this.#forwarder, term }, this.#master);
     this.#feeds = deps.store.openAllFeeds('peers');
     const stream = { master: this.#master, feeds: this.#feeds, reader: () => this.#reader };
     this.#delegator = new Delegator({ ...deps, ...stream });
@@ -195,7 +191,7 @@ export class DurableReplication {
     view.onLiveness(() => this.#onLiveness());
     rpc.serve(RPC_TOPICS.durable, (from, body, reply) => {
       if (this.#stamps.serve(from, body, reply)) return;
-      reply(Uint8Array.of(Number(this.#mayRestore(from, body))));
+      reply(Uint8Array.of(Number(this.consent.mayRestore(from, body))));
     });
     this.#stepSoon();
   }
@@ -594,113 +590,7 @@ export class DurableReplication {
     if (phase === PHASE.changing) this.#reviewAtMs = Math.min(this.#reviewAtMs, stalledAtMs);
   }
 
-  // The consent to restorations and to the end of a migration.
-
-  /**
-   * Whether the masters consent to the restoration of this demoted node. It asks those that have
-   * not, and they make a promise when they consent. So call it only when about to propose that.
-   */
-  hasCaughtUp(): boolean {
-    const { view, progress, rpc } = this.#deps;
-    const { topology, distinctSets, promises } = this.#term;
-    const joined = distinctSets.filter((set) => this.#needsConsent(set));
-    const request = field.encode(restorationCodec, { ...topology, runId: progress.runId });
-    return askAll(
-      promises,
-      joined.map(({ master }) => master),
-      (id, answer) => {
-        if (id === view.self) answer(this.#mayRestore(id, request));
-        else
-          rpc.request(id, RPC_TOPICS.durable, request, RPC_TIMEOUT_MS, (body) =>
-            answer(body?.[0] === 1),
-          );
-      },
-    );
-  }
-
-  /**
-   * Whether this node's restoration needs the consent of a set's master. The consent shows that the
-   * node has caught up, so that it does not become a master that writes have to wait for.
-   *
-   * If all owners are demoted and their master is down, nothing is being written, and a majority
-   * may be restored without that master. There are two exceptions, which must catch up first: one
-   * of two owners, because being in sync says that it has all writes, and an owner that was
-   * forgotten.
-   */
-  #needsConsent({ owners, holders, master }: ReplicaSet): boolean {
-    const { view } = this.#deps;
-    if (!owners.includes(view.self)) return false;
-    const hasMaster = holders.inSync.length > 0 || view.isAlive(master);
-    return hasMaster || holders.needsAll || holders.forgotten.includes(view.self);
-  }
-
-  /**
-   * The master's side of `hasCaughtUp`. It consents if node `id` is linked in all partitions that
-   * they share. One of two owners joins the quorum by its restoration, which takes a promise.
-   */
-  #mayRestore(id: string, body: Uint8Array): boolean {
-    const { topology, own, isSettled } = this.#term;
-    const request = field.decodeIfValid(restorationCodec, body);
-    if (request?.cluster !== topology.cluster || request.version !== topology.version) return false;
-    const isSelf = id === this.#deps.view.self;
-    if (!isSettled || (!isSelf && request.runId !== this.#forwarder.runOf(id))) return false;
-    for (const [partition, { owners }] of own) {
-      if (!owners.includes(id)) continue;
-      if (!this.#master.sets.has(partition) || !this.#master.has(id, partition)) return false;
-    }
-    return this.#master.promise(({ holders }) =>
-      holders.needsAll && holders.owners.includes(id)
-        ? { owners: [id], quorum: { voters: [id], size: 1 } }
-        : { owners: [], quorum: holders.quorum },
-    );
-  }
-
-  /** Whether writes would stop if this node were demoted before another that is catching up. */
-  get awaitsRestoration(): boolean {
-    const { view } = this.#deps;
-    const isReturning = (id: string): boolean =>
-      !view.isInSync(id) && view.isAlive(id) && !view.isStopping(id);
-    return this.#term.distinctSets.some(
-      ({ owners, holders: { inSync, majority, needsAll } }) =>
-        inSync.length <= (needsAll ? 1 : majority) &&
-        inSync.includes(view.self) &&
-        owners.some(isReturning),
-    );
-  }
-
-  /** The masters of the durable partitions, which must all consent to the end of a migration. */
-  get masters(): string[] {
-    return [...new Set(this.#term.distinctSets.map(({ master }) => master))];
-  }
-
-  /**
-   * Whether this node consents to the end of the migration: the target owners have caught up in all
-   * partitions of which it is the master. Consenting promises their quorum (`Master.promise`).
-   */
-  mayCommitMigration(): boolean {
-    const { own, isSettled, topology } = this.#term;
-    if (topology.previous === undefined || own.size === 0) return true;
-    if (!isSettled || this.#master.sets.size < own.size) return false;
-    const hasQuorum = ({ target }: ReplicaSet) => target.inSync.length >= target.quorum.size;
-    if (![...new Set(own.values())].every(hasQuorum)) return false;
-    return this.#master.promise(({ target }) => ({ owners: target.inSync, quorum: target.quorum }));
-  }
-
   status(): DurableStatus {
     return durableStatusOf(this.#deps, this.#master, this.#term);
   }
-}
-
-/** Whether all `ids` have agreed. Asks those that have not, unless a question is under way. */
-function askAll(
-  answers: Map<string, boolean>,
-  ids: readonly string[],
-  ask: (id: string, answer: (agrees: boolean) => void) => void,
-): boolean {
-  for (const id of ids) {
-    if (answers.has(id)) continue;
-    answers.set(id, false);
-    ask(id, (agrees) => (agrees ? answers.set(id, true) : answers.delete(id)));
-  }
-  return ids.every((id) => answers.get(id));
 }

@@ -41,7 +41,7 @@ export interface FailoverDeps
   >;
   readonly links: Pick<LinkMonitor, 'reaches' | 'isBroken'>;
   readonly lease: Pick<MasterLease, 'mayActAlone' | 'actsAlone' | 'wait' | 'absentee'>;
-  /** See `DurableReplication.hasCaughtUp`. */
+  /** See `Consent.hasCaughtUp`. */
   readonly hasDurableWrites: () => boolean;
   readonly propose: (change: Change) => void;
   /** Whether this node may have lost acknowledged writes that node `id` still has. */

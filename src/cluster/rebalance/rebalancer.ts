@@ -25,7 +25,7 @@ import { ownershipKey } from '../../topology/change.js';
 import { isInRange, migrationsOf, type Partition } from '../../topology/migrations.js';
 import { hasFullyDemotedPartition } from '../../topology/placement.js';
 import { memberOf, NO_DIGEST, type Topology } from '../../topology/topology.js';
-import type { DurableReplication } from '../durable/durableReplication.js';
+import type { Consent } from '../durable/consent.js';
 import { isAmong, type PartitionFilter } from '../repair/keySelection.js';
 import type { StreamRequest } from '../repair/operations.js';
 import type { NodeContext } from '../replication/nodeContext.js';
@@ -48,8 +48,8 @@ export interface RebalancerDeps extends Pick<NodeContext, 'clock' | 'timers' | '
   readonly stream: (request: StreamRequest) => Task;
   /** Whether this node may have lost writes that it acknowledged. */
   readonly isRecovering: () => boolean;
-  /** Copies the durable databases, if there are any. */
-  readonly durable: () => Pick<DurableReplication, 'masters' | 'mayCommitMigration'> | undefined;
+  /** Absent without durable databases, whose masters copy them by themselves. */
+  readonly durable: () => Pick<Consent, 'masters' | 'mayCommitMigration'> | undefined;
   /** Whether this node is the active controller. */
   readonly isController: () => boolean;
   /** Proposes to commit the migration of topology `version`. */
