@@ -31,16 +31,16 @@ import type { ClusterClear } from '../repair/clusterClear.js';
 import { PHASE, SERVES } from '../shared/durableState.js';
 import { Forwarder, type ForwarderDeps } from '../transport/forwarder.js';
 import { RPC_TOPICS, type Rpc } from '../transport/rpc.js';
-import { askAll } from './askAll.js';
-import { Consent, type ConsentTerm } from './consent.js';
 import type { DurableContext } from './context.js';
 import { CutReader } from './cutReader.js';
 import { Delegator } from './delegator.js';
 import { type DurableStatus, durableStatusOf, type TermState } from './durableStatus.js';
 import { Master } from './master.js';
+import { type ConsentTerm, MasterConsent } from './masterConsent.js';
 import { PartitionLogs } from './partitionLogs.js';
 import { StampExchange, type StampExchangeDeps } from './stampExchange.js';
 import { firstTermOf, Takeover } from './takeover.js';
+import { askAll } from './unanimousVote.js';
 
 export interface DurableReplicationDeps
   extends Omit<
@@ -102,7 +102,7 @@ const schemeOf = ({ topology: { cluster, target }, databases }: Term): string =>
   `${cluster} ${databases} ${databases & (target.unsharded ?? 0)} ${target.ranges.length}`;
 
 export class DurableReplication {
-  readonly consent: Consent;
+  readonly consent: MasterConsent;
   readonly #deps: DurableReplicationDeps;
   readonly #context: DurableContext;
   readonly #forwarder: Forwarder;
@@ -166,7 +166,7 @@ export class DurableReplication {
       mayDefer: () => !this.#delegator.isSteady,
     });
     const term = (): Term => this.#term;
-    this.consent = new Consent({ ...deps, forwarder: this.#forwarder, term }, this.#master);
+    this.consent = new MasterConsent({ ...deps, forwarder: this.#forwarder, term }, this.#master);
     this.#feeds = deps.store.openAllFeeds('peers');
     const stream = { master: this.#master, feeds: this.#feeds, reader: () => this.#reader };
     this.#delegator = new Delegator({ ...deps, ...stream });

@@ -41,7 +41,7 @@ export interface FailoverDeps
   >;
   readonly links: Pick<LinkMonitor, 'reaches' | 'isBroken'>;
   readonly lease: Pick<MasterLease, 'mayActAlone' | 'actsAlone' | 'wait' | 'absentee'>;
-  /** See `Consent.hasCaughtUp`. */
+  /** See `MasterConsent.hasCaughtUp`. */
   readonly hasDurableWrites: () => boolean;
   readonly propose: (change: Change) => void;
   /** Whether this node may have lost acknowledged writes that node `id` still has. */

@@ -78,7 +78,7 @@ export interface RoleFacts extends Pick<NodeContext, 'view' | 'progress'> {
   /** This and `isBroken` are the state of the TCP links between members, from `LinkMonitor`. */
   reaches(id: string): boolean;
   isBroken(from: string, to: string): boolean;
-  /** Whether the durable masters consent to a restoration (`Consent.hasCaughtUp`). */
+  /** Whether the durable masters consent to a restoration (`MasterConsent.hasCaughtUp`). */
   hasDurableWrites(): boolean;
 }
 

@@ -453,7 +453,10 @@ export class Controller {
     this.#seesSecondCluster = nodes.length > 0;
   }
 
-  /** Takes the place of a tick, so the time of listening for others begins only after the save. */
+  /**
+   * Reports once that the disk delays this node's cluster. No tick is counted meanwhile, so that
+   * the cluster is still unconfirmed for the usual time once it is saved.
+   */
   #reportUnsaved(): void {
     if (this.#gateReason === UNSAVED_REASON) return;
     this.#gateReason = UNSAVED_REASON;

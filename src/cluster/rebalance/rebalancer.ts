@@ -25,7 +25,7 @@ import { ownershipKey } from '../../topology/change.js';
 import { isInRange, migrationsOf, type Partition } from '../../topology/migrations.js';
 import { hasFullyDemotedPartition } from '../../topology/placement.js';
 import { memberOf, NO_DIGEST, type Topology } from '../../topology/topology.js';
-import type { Consent } from '../durable/consent.js';
+import type { MasterConsent } from '../durable/masterConsent.js';
 import { isAmong, type PartitionFilter } from '../repair/keySelection.js';
 import type { StreamRequest } from '../repair/operations.js';
 import type { NodeContext } from '../replication/nodeContext.js';
@@ -48,8 +48,8 @@ export interface RebalancerDeps extends Pick<NodeContext, 'clock' | 'timers' | '
   readonly stream: (request: StreamRequest) => Task;
   /** Whether this node may have lost writes that it acknowledged. */
   readonly isRecovering: () => boolean;
-  /** Absent without durable databases, whose masters copy them by themselves. */
-  readonly durable: () => Pick<Consent, 'masters' | 'mayCommitMigration'> | undefined;
+  /** The masters of durable databases copy those themselves, so a commit needs their consent. */
+  readonly durable: () => Pick<MasterConsent, 'masters' | 'mayCommitMigration'> | undefined;
   /** Whether this node is the active controller. */
   readonly isController: () => boolean;
   /** Proposes to commit the migration of topology `version`. */

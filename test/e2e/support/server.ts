@@ -227,6 +227,7 @@ export async function startServer(options: ServerOptions = {}): Promise<TestServ
   const stop = (signal: NodeJS.Signals = 'SIGTERM'): Promise<Exit> => {
     // After `child.kill`, Deno 2.8.0 reports the signal in place of the exit code.
     if ('deno' in process.versions) process.kill(pid, signal);
+    // strace cannot forward SIGKILL, so its node would keep running.
     else if (signal === 'SIGKILL' && options.wrapper?.[0] === 'strace') kill(child);
     else child.kill(signal);
     return exited;

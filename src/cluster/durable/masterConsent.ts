@@ -7,13 +7,13 @@ import type { ReplicaSet } from '../../topology/replicaSets.js';
 import type { Topology } from '../../topology/topology.js';
 import type { Forwarder } from '../transport/forwarder.js';
 import { RPC_TOPICS, type Rpc } from '../transport/rpc.js';
-import { askAll } from './askAll.js';
 import type { DurableContext } from './context.js';
 import type { TermState } from './durableStatus.js';
 import type { Master } from './master.js';
 import { restorationCodec } from './messages.js';
+import { askAll } from './unanimousVote.js';
 
-/** What a consent depends on under one topology version. */
+/** The state of one topology version from which consent is decided. */
 export interface ConsentTerm extends Pick<TermState, 'own'> {
   readonly topology: Topology;
   readonly distinctSets: readonly ReplicaSet[];
@@ -31,7 +31,7 @@ export interface ConsentDeps extends Pick<DurableContext, 'view' | 'progress'> {
 
 const RPC_TIMEOUT_MS = 500;
 
-export class Consent {
+export class MasterConsent {
   readonly #deps: ConsentDeps;
   readonly #master: Master;
 
@@ -104,14 +104,13 @@ export class Consent {
     const { view } = this.#deps;
     const isReturning = (id: string): boolean =>
       !view.isInSync(id) && view.isAlive(id) && !view.isStopping(id);
-    return this.#deps
-      .term()
-      .distinctSets.some(
-        ({ owners, holders: { inSync, majority, needsAll } }) =>
-          inSync.length <= (needsAll ? 1 : majority) &&
-          inSync.includes(view.self) &&
-          owners.some(isReturning),
-      );
+    const { distinctSets } = this.#deps.term();
+    return distinctSets.some(
+      ({ owners, holders: { inSync, majority, needsAll } }) =>
+        inSync.length <= (needsAll ? 1 : majority) &&
+        inSync.includes(view.self) &&
+        owners.some(isReturning),
+    );
   }
 
   /** The masters of the durable partitions, which must all consent to the end of a migration. */
