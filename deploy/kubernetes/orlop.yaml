@@ -9,7 +9,7 @@ metadata:
   labels:
     app.kubernetes.io/name: "orlop"
     app.kubernetes.io/instance: "orlop"
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
 spec:
   podSelector:
     matchLabels:
@@ -50,7 +50,7 @@ metadata:
   labels:
     app.kubernetes.io/name: "orlop"
     app.kubernetes.io/instance: "orlop"
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
 spec:
   maxUnavailable: 1
   selector:
@@ -67,7 +67,7 @@ metadata:
   labels:
     app.kubernetes.io/name: "orlop"
     app.kubernetes.io/instance: "orlop"
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
 automountServiceAccountToken: false
 ---
 apiVersion: v1
@@ -78,7 +78,7 @@ metadata:
   labels:
     app.kubernetes.io/name: "orlop"
     app.kubernetes.io/instance: "orlop"
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
 data:
   # The number of nodes that form a new cluster. It is not in the pod template, so that scaling
   # restarts no node.
@@ -100,7 +100,7 @@ metadata:
   labels:
     app.kubernetes.io/name: "orlop"
     app.kubernetes.io/instance: "orlop"
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
 rules:
   # Discovery. The names of the slices are generated, so they cannot be listed here.
   - apiGroups: [discovery.k8s.io]
@@ -120,7 +120,7 @@ metadata:
   labels:
     app.kubernetes.io/name: "orlop"
     app.kubernetes.io/instance: "orlop"
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -138,7 +138,7 @@ metadata:
   labels:
     app.kubernetes.io/name: "orlop"
     app.kubernetes.io/instance: "orlop"
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/component: discovery
 spec:
   clusterIP: None
@@ -161,7 +161,7 @@ metadata:
   labels:
     app.kubernetes.io/name: "orlop"
     app.kubernetes.io/instance: "orlop"
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
 spec:
   type: ClusterIP
   selector:
@@ -180,7 +180,7 @@ metadata:
   labels:
     app.kubernetes.io/name: "orlop"
     app.kubernetes.io/instance: "orlop"
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
 spec:
   replicas: 3
   serviceName: orlop-headless
@@ -234,7 +234,7 @@ spec:
           whenUnsatisfiable: ScheduleAnyway
       containers:
         - name: orlop
-          image: "orlop:0.2.0"
+          image: "orlop:0.3.0"
           imagePullPolicy: IfNotPresent
           args:
             - serve

@@ -2,7 +2,7 @@
 # docs/reference/ansible.md describes every variable.
 
 # The tarball from `npm run pack:server`, on the control machine.
-orlop_package: /srv/orlop/orlop-server-0.2.0-linux-x64.tgz
+orlop_package: /srv/orlop/orlop-server-0.3.0-linux-x64.tgz
 
 orlop_memory: 1gb
 
