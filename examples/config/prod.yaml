@@ -159,7 +159,7 @@ fsync: everysec
 # partitioner: hash
 
 # Databases whose keys all have one master, so that scripts and transactions need no hash tags.
-# Fixed when the cluster is created; a node with another list does not start.
+# all, none or a list, for a new cluster. By default all if resp-port is the only Redis port.
 # unsharded-databases: 0,2
 
 # The level of requests that name none, such as those of Redis clients: one, quorum or all.

@@ -29,6 +29,21 @@ export function databasesIn(mask: number): number[] {
   return DATABASE_NUMBERS.filter((database) => isInMask(mask, database));
 }
 
+export const DATABASES_RULE = `all, none, or a list such as 0,2, each ${DATABASE_RULE}`;
+
+/** The mask that a text names, or undefined if the text breaks `DATABASES_RULE`. */
+export function parseDatabases(text: string): number | undefined {
+  const word = text.trim().toLowerCase();
+  if (word === 'all') return ALL_DATABASES;
+  if (word === 'none') return 0;
+  const databases = word.split(',').map((part) => (/^\s*\d+\s*$/.test(part) ? Number(part) : -1));
+  return databases.every(isDatabase) ? maskOf(databases) : undefined;
+}
+
+export function formatDatabases(mask: number): string {
+  return mask === ALL_DATABASES ? 'all' : databasesIn(mask).join() || 'none';
+}
+
 export function isInMask(mask: number, database: number): boolean {
   return ((mask >> database) & 1) !== 0;
 }

@@ -1,7 +1,7 @@
 /** The cluster rows of the settings table. */
 import { SUPPORTED_VERSIONS } from '../base/clusterVersion.js';
 import { CONSISTENCY_LEVELS } from '../base/consistencyLevel.js';
-import { databasesIn } from '../base/databases.js';
+import { formatDatabases } from '../base/databases.js';
 import { DAY_MS, HOUR_MS } from '../base/durations.js';
 import { parseHostPort } from '../base/hosts.js';
 import { formatSize } from '../base/sizes.js';
@@ -115,9 +115,10 @@ export const clusterSettings = {
     help: `key partitioner, fixed at bootstrap: ${PARTITIONERS.join(', ')}`,
   }),
   'unsharded-databases': setting(databasesField(), 'numbers', {
-    defaultValue: 0,
-    format: (mask) => databasesIn(mask).join(),
-    help: 'databases with one master each, such as 0,2, at bootstrap; later use "cluster unshard"',
+    format: formatDatabases,
+    help:
+      'databases with one master each, at bootstrap: all, none, or such as 0,2; by default all ' +
+      'if --resp-port is the only Redis port',
     isRepeatable: true,
   }),
   'strong-shards': integerSetting(1, 64, {

@@ -1,6 +1,6 @@
 /** The validated configuration of a node, and the allowed values of its enumerated settings. */
 import type { ConsistencyLevel } from '../base/consistencyLevel.js';
-import type { Quota } from '../base/databases.js';
+import { ALL_DATABASES, type Quota } from '../base/databases.js';
 import { maxFrameBytes } from '../base/frameLimit.js';
 import type { HostPort } from '../base/hosts.js';
 
@@ -167,7 +167,7 @@ export interface ClusterConfig {
   readonly strategy: Strategy;
   /** Applies only if this node bootstraps the cluster. */
   readonly partitioner: Partitioner;
-  /** The mask of the unsharded databases, if any, of a new cluster. */
+  /** The mask of the unsharded databases of a new cluster. Without it, see `defaultUnsharded`. */
   readonly unsharded?: number;
   /** The number of Raft groups. Applies only if this node bootstraps the cluster. */
   readonly strongShards: number;
@@ -399,4 +399,18 @@ export function laneBytes(maxValueBytes: number, keysOnlyFeed = false): number {
   const outboxBytes = batchBytes + maxValueBytes + 4 * pageBytes;
   const noticeBytes = 2 * pageBytes;
   return inboxBytes + outboxBytes + noticeBytes + feedBytes(maxValueBytes, keysOnlyFeed);
+}
+
+/**
+ * The unsharded databases of a new cluster whose nodes have these ports. The clients of `resp` take
+ * the cluster for one Redis, and so expect any keys to work together. Those of `resp-cluster` know
+ * of slots, and expect several masters.
+ */
+export function defaultUnsharded(
+  partitioner: ClusterConfig['partitioner'],
+  ports: readonly Partial<Record<'resp' | 'resp-cluster', number | undefined>>[],
+): number {
+  const has = (name: 'resp' | 'resp-cluster'): boolean =>
+    ports.some((it) => it[name] !== undefined);
+  return partitioner === 'hash' && has('resp') && !has('resp-cluster') ? ALL_DATABASES : 0;
 }

@@ -4,7 +4,7 @@
  * A program may also pass a number in that unit.
  */
 import { z } from 'zod';
-import { DATABASE_RULE, isDatabase, maskOf } from '../base/databases.js';
+import { DATABASES_RULE, parseDatabases } from '../base/databases.js';
 import {
   formatDuration,
   formatDurationExactly,
@@ -146,13 +146,9 @@ export function choiceField<const Words extends readonly [string, ...string[]]>(
 /** A list of databases, such as `0,2`, as a mask. Empty text is the empty list. */
 export function databasesField() {
   return z.unknown().transform((raw, context) => {
-    const parts = String(raw).trim() === '' ? [] : String(raw).split(',');
-    const databases = parts.map((part) => (/^\s*\d+\s*$/.test(part) ? Number(part) : -1));
-    if (databases.every(isDatabase)) return maskOf(databases);
-    context.addIssue({
-      code: 'custom',
-      message: `must be a list such as 0,2, each ${DATABASE_RULE}`,
-    });
+    const mask = parseDatabases(String(raw));
+    if (mask !== undefined) return mask;
+    context.addIssue({ code: 'custom', message: `must be ${DATABASES_RULE}` });
     return z.NEVER;
   });
 }

@@ -210,7 +210,7 @@ function toClusterConfig(values: Values): ClusterConfig {
     migrationBytesPerSecond: values['rebalance-rate'],
     splitBytes: values['split-size'],
     splitRequestsPerSecond: values['split-rate'],
-    ...optional('unsharded', values['unsharded-databases'] || undefined),
+    ...optional('unsharded', values['unsharded-databases']),
     ...optional('name', values.name),
     ...optional('joinFile', values['join-file']),
     ...optional('joinDns', values['join-dns']),

@@ -204,7 +204,7 @@ function checkTier(values: Values): void {
 }
 
 function checkUnsharded(values: Values): void {
-  if (values['unsharded-databases'] === 0 || values.partitioner === 'hash') return;
+  if (!values['unsharded-databases'] || values.partitioner === 'hash') return;
   throw new InputError('unsharded-databases requires slots. Set partitioner to hash, or omit it.');
 }
 

@@ -17,7 +17,7 @@ import { highestCommonVersion, versionsOf } from './versions.js';
 /** Settings that are chosen when the cluster is created. */
 export interface BootstrapSettings extends Pick<Topology, 'name' | 'strategy' | 'partitioner'> {
   readonly replicas: number;
-  /** The mask of the unsharded databases. */
+  /** The mask of the unsharded databases. Without it, they follow from the voters' Redis ports. */
   readonly unsharded?: number | undefined;
   /** The number of shards of the strong keyspace, and their first generation. */
   readonly shards?: { readonly count: number; readonly generation: number };
@@ -94,9 +94,10 @@ const FULL_RANGE: KeyRange = { id: 0, from: new Uint8Array(0) };
 export function initialTopology(
   bootstrap: Bootstrap,
   promisers: readonly Member[],
+  unsharded = bootstrap.settings.unsharded ?? 0,
 ): Topology | undefined {
   const { cluster, settings } = bootstrap;
-  const { name, strategy, partitioner, replicas, unsharded = 0 } = settings;
+  const { name, strategy, partitioner, replicas } = settings;
   const { clusterVersion: wanted = FIRST_CLUSTER_VERSION } = settings;
   const clusterVersion = Math.min(wanted, highestCommonVersion(promisers));
   const compatible = promisers.filter((member) => supports(versionsOf(member), clusterVersion));

@@ -4,7 +4,7 @@ import { seededRandom } from '../../src/base/random.js';
 import { CONSISTENCY_LEVELS } from '../../src/protocol/consistencyLevel.js';
 import { KEYSPACE_COMMANDS } from '../../src/redis/engine/commandTable.js';
 import { JOINS } from '../../src/redis/port/splitBatch.js';
-import { NO_FAULTS } from '../e2e/support/cluster.js';
+import { NO_FAULTS, SHARDED } from '../e2e/support/cluster.js';
 import type { TestServer } from '../e2e/support/server.js';
 import { startTemporaryServer } from '../e2e/support/temporaryServer.js';
 import { TestCluster } from '../e2e/support/testCluster.js';
@@ -318,7 +318,7 @@ describe('a node with a disk tier', () => {
 });
 
 describe('a cluster', () => {
-  const cluster = TestCluster.shared([...NO_FAULTS, '--resp-port', '0']);
+  const cluster = TestCluster.shared([...NO_FAULTS, '--resp-port', '0', ...SHARDED]);
   beforeAll(async () => {
     await cluster.waitUntilReady();
     // On a busy machine, a forwarded script could time out while its node loads the interpreter.

@@ -5,7 +5,7 @@ import { afterAll, beforeAll, beforeEach, expect, it, onTestFinished } from 'vit
 import { connect } from '../../src/client/index.js';
 import { pack } from '../../src/protocol/messagePack.js';
 import { orlop } from '../e2e/support/cli.js';
-import { NO_FAULTS } from '../e2e/support/cluster.js';
+import { NO_FAULTS, SHARDED } from '../e2e/support/cluster.js';
 import { startServer, type TestServer } from '../e2e/support/server.js';
 import { TestCluster } from '../e2e/support/testCluster.js';
 import { type RedisServer, startRedis } from '../support/redisServer.js';
@@ -202,7 +202,7 @@ it('reports what Redis refuses or evicts, and leaves no part of a value', VARIAN
 });
 
 it('copies a cluster to a Redis Cluster in which a slot is moving', VARIANT, async () => {
-  const flags = [...NO_FAULTS, '--resp-port', '0', '--max-value', '256kb'];
+  const flags = [...NO_FAULTS, '--resp-port', '0', ...SHARDED, '--max-value', '256kb'];
   const cluster = await TestCluster.start(flags);
   const [first, second] = (await startRedisCluster()) as [ClusterRedis, ClusterRedis];
   const slot = Number(await first.client.call('CLUSTER', 'KEYSLOT', 'b'));

@@ -1,4 +1,5 @@
 /** `orlop import` from real Redis servers. */
+
 import { connect, createServer } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
@@ -18,6 +19,7 @@ import { readText } from '../../src/protocol/text.js';
 import { OP_CALL } from '../../src/protocol/wire.js';
 import { makeAuthority, makeCertificate } from '../e2e/support/certificates.js';
 import { type CliOptions, orlop } from '../e2e/support/cli.js';
+import { SHARDED } from '../e2e/support/cluster.js';
 import { fetchMetric } from '../e2e/support/documents.js';
 import { freePort } from '../e2e/support/ports.js';
 import { SecretFolder } from '../e2e/support/security.js';
@@ -565,7 +567,7 @@ describe('orlop import', () => {
 describe('orlop import --follow', () => {
   const SAFE = /^safe to switch: backlog \d+ keys/m;
   const EQUAL = { skipped: {}, different: 0 };
-  const cluster = TestCluster.shared(['--resp-port', '0']);
+  const cluster = TestCluster.shared(['--resp-port', '0', ...SHARDED]);
 
   it('ends equal under random writes, a flush, a swap and lost connections', async () => {
     const rules = ['+@read', '+select', '+info', '+ping', '+client|id', '+client|tracking'];

@@ -18,7 +18,7 @@ import { openClient } from '../support/openClient.js';
 import type { RespClient } from '../support/respClient.js';
 import { byTier } from '../support/tier.js';
 import { waitFor } from '../support/waitFor.js';
-import { NO_FAULTS } from './support/cluster.js';
+import { NO_FAULTS, SHARDED } from './support/cluster.js';
 import { RawSocket } from './support/rawSocket.js';
 import { auditLines, keyOf, request, SecretFolder, usersFile } from './support/security.js';
 import { TestCluster } from './support/testCluster.js';
@@ -241,7 +241,7 @@ function writeUsers(isChanged: boolean): string {
 const cluster = TestCluster.shared(
   [
     ...NO_FAULTS,
-    ...['--users-file', writeUsers(false), '--resp-port', '0'],
+    ...['--users-file', writeUsers(false), '--resp-port', '0', ...SHARDED],
     ...['--cluster-key', 'ab'.repeat(32), '--replicas', '2'],
   ],
   3,

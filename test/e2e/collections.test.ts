@@ -1,4 +1,5 @@
 /** Hashes, lists, sets, sorted sets and streams are items like any other. */
+
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import type { KeyPage } from '../../src/protocol/http/diagnostics.js';
@@ -10,6 +11,7 @@ import { RespClient, type RespValue } from '../support/respClient.js';
 import { useTempDir } from '../support/tempDir.js';
 import { VARIANT } from '../support/tier.js';
 import { orlop } from './support/cli.js';
+import { SHARDED } from './support/cluster.js';
 import { get, RawSocket } from './support/rawSocket.js';
 import { startServer, type TestServer } from './support/server.js';
 import { TestCluster } from './support/testCluster.js';
@@ -244,7 +246,7 @@ async function expectOwnCopies(server: TestServer): Promise<void> {
 }
 
 it('replicates, restores, streams and repairs them in a cluster', async () => {
-  const cluster = await TestCluster.start([...RESP, '--replicas', '3'], 2);
+  const cluster = await TestCluster.start([...RESP, ...SHARDED, '--replicas', '3'], 2);
   await cluster.waitUntilRecovered();
   const redis = await connect(cluster.at(0));
   await fill(redis);

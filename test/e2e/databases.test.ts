@@ -15,7 +15,7 @@ import { tempDir } from '../support/tempDir.js';
 import { clientOn, types } from '../support/thriftClient.js';
 import { waitFor } from '../support/waitFor.js';
 import { orlop } from './support/cli.js';
-import { NO_FAULTS } from './support/cluster.js';
+import { NO_FAULTS, SHARDED } from './support/cluster.js';
 import { GrpcClient } from './support/grpcClient.js';
 import { keyOf, SecretFolder, usersFile } from './support/security.js';
 import { RPC_PORT_FLAGS, type TestServer } from './support/server.js';
@@ -38,7 +38,16 @@ const cluster = TestCluster.shared(
         usersFile({ root: ['admin'], tenant: ['tenant'] }, ROLES),
       ),
     ],
-    ...['--cluster-key', 'ab'.repeat(32), '--replicas', '2', '--resp-port', '0', ...RPC_PORT_FLAGS],
+    ...[
+      '--cluster-key',
+      'ab'.repeat(32),
+      '--replicas',
+      '2',
+      '--resp-port',
+      '0',
+      ...SHARDED,
+      ...RPC_PORT_FLAGS,
+    ],
     ...['--quota', '4=64kb:noeviction', '--quota', '5=1mb:volatile'],
   ],
   3,

@@ -1,4 +1,5 @@
 /** Hashes whose fields expire, in the log, the tier, backups, HTTP and a cluster. */
+
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { connect as connectNative } from '../../src/client/index.js';
@@ -12,6 +13,7 @@ import type { RespClient } from '../support/respClient.js';
 import { useTempDir } from '../support/tempDir.js';
 import { VARIANT, variants } from '../support/tier.js';
 import { orlop } from './support/cli.js';
+import { SHARDED } from './support/cluster.js';
 import { fetchJson } from './support/documents.js';
 import { get, RawSocket } from './support/rawSocket.js';
 import type { TestServer } from './support/server.js';
@@ -103,7 +105,7 @@ it('removes the fields of hashes that are on the disk tier after a restart', VAR
 const QUOTAS = variants(['0=4mb', '0=4mb:noeviction']);
 
 it.each(QUOTAS)('removes fields on all copies, also on one that was away, %s', async (quota) => {
-  const flags = [...RESP, '--quota', quota, '--data-dir'];
+  const flags = [...RESP, ...SHARDED, '--quota', quota, '--data-dir'];
   const cluster = await TestCluster.start((name) => [...flags, join(temp.root, name)]);
   await cluster.waitUntilReady();
   const redis = await openClient(cluster.at(0).respPort);

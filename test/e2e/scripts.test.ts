@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { ROWS } from '../../src/redis/engine/commandTable.js';
 import { openClient } from '../support/openClient.js';
-import { NO_FAULTS } from './support/cluster.js';
+import { NO_FAULTS, SHARDED } from './support/cluster.js';
 import { keyOf, SecretFolder, usersFile } from './support/security.js';
 import { startServer, type TestServer } from './support/server.js';
 import { TestCluster } from './support/testCluster.js';
@@ -64,7 +64,7 @@ it("forwards scripts in a cluster, also in transactions, with the user's permiss
   const folder = new SecretFolder();
   const roles = { some: [{ allow: ['read', 'write'], prefixes: ['ann:'] }] };
   const users = folder.write('users.yaml', usersFile({ ann: ['some'], root: ['admin'] }, roles));
-  const flags = [...RESP, '--cluster-key', 'ab'.repeat(32), '--users-file', users];
+  const flags = [...RESP, ...SHARDED, '--cluster-key', 'ab'.repeat(32), '--users-file', users];
   const cluster = await TestCluster.start([...NO_FAULTS, ...flags], 3, { token: keyOf('root') });
   const client = await clientOf(cluster.at(0));
   expect(await client.call('AUTH', 'ann', keyOf('ann'))).toBe('OK');

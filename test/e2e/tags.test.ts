@@ -13,7 +13,7 @@ import { waitFor } from '../support/waitFor.js';
 import { ADAPTERS } from './conformance/adapters.js';
 import { portOf } from './conformance/secureCluster.js';
 import { orlop } from './support/cli.js';
-import { NO_FAULTS } from './support/cluster.js';
+import { NO_FAULTS, SHARDED } from './support/cluster.js';
 import { runInvalidationWorkload } from './support/invalidationWorkload.js';
 import { keyOf, SecretFolder, usersFile } from './support/security.js';
 import { RPC_PORT_FLAGS, startServer } from './support/server.js';
@@ -28,7 +28,7 @@ let other: Client;
 
 beforeAll(async () => {
   const memory = byTier({ ci: '64mb', nightly: '384mb' });
-  const ports = ['--resp-port', '0', ...RPC_PORT_FLAGS];
+  const ports = ['--resp-port', '0', ...SHARDED, ...RPC_PORT_FLAGS];
   cluster = await TestCluster.start([
     ...NO_FAULTS,
     '--replicas',

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { expect, it } from 'vitest';
 import { tempDir } from '../support/tempDir.js';
-import { fetchView } from './support/cluster.js';
+import { fetchView, SHARDED } from './support/cluster.js';
 import { get, RawSocket, set } from './support/rawSocket.js';
 import { untilLogged } from './support/security.js';
 import type { ServerOptions, TestServer } from './support/server.js';
@@ -94,7 +94,7 @@ it('a node says why and exits if a failed thread does not stop', async () => {
 
 it('a stuck thread fails the probes, and the peers take over until it responds', async () => {
   const first = ['--threads', '2', '--thread-timeout', '2s', '--resp-port', '0'];
-  const cluster = await TestCluster.start((_, n) => (n === 0 ? first : []), 3, {
+  const cluster = await TestCluster.start((_, n) => [...SHARDED, ...(n === 0 ? first : [])], 3, {
     environment: (_, n) => (n === 0 ? environment : {}),
   });
   const [a, b] = cluster.abc;

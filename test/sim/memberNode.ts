@@ -2,6 +2,7 @@
 
 import { Discovery } from '../../src/cluster/discovery/discovery.js';
 import { Gossip } from '../../src/cluster/membership/gossip.js';
+import type { MemberRecord } from '../../src/cluster/membership/member.js';
 import type { Channel } from '../../src/cluster/transport/channel.js';
 import { EncryptedChannel } from '../../src/cluster/transport/encryptedChannel.js';
 import { GossipKeyring } from '../../src/cluster/transport/gossipKeyring.js';
@@ -21,6 +22,7 @@ export interface MemberOptions {
   /** The cluster key. Without it, datagrams are not encrypted. */
   readonly key?: Uint8Array | undefined;
   readonly weight?: number;
+  readonly respPorts?: Pick<MemberRecord, 'respPort' | 'plainRespPort'>;
   readonly failureTimeoutMs?: number | undefined;
 }
 
@@ -72,6 +74,7 @@ export function createMemberNode(host: Host, options: MemberOptions): MemberNode
     zone: host.profile.zone,
     weight: options.weight ?? host.profile.weight,
     version: '0.0.0',
+    ...options.respPorts,
   };
   const source = joinSource(options);
   const { names = {}, failureTimeoutMs = FAILURE_TIMEOUT_MS } = options;

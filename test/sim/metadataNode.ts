@@ -32,7 +32,7 @@ export interface MetadataNodeOptions extends Partial<MemberOptions>, DynamicBoot
   /** Defaults to the host's disk. */
   readonly store?: HardStateStore;
   /** The mask of the unsharded databases. */
-  readonly unsharded?: number;
+  readonly unsharded?: number | undefined;
   readonly strategy?: Strategy;
   readonly replaceAfterMs?: number;
   /** The cluster versions of its release. */

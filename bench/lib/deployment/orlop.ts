@@ -15,11 +15,15 @@ import { type DeploymentOptions, RespDeployment } from './deployment.js';
 export interface OrlopOptions extends DeploymentOptions {
   /** Opens the plain Redis port on the first node or on all, or the cluster port on all. */
   readonly resp?: 'first' | 'all' | 'cluster';
+  /** Leaves the unsharded databases to the default. Otherwise the databases in use are sharded. */
+  readonly hasDefaultSharding?: boolean;
   /** Starts a single node without `--join`. */
   readonly isStandalone?: boolean;
   /** The names decide where keys are placed; default `node-N`. */
   readonly nameOf?: (n: number) => string;
 }
+
+const UNSHARDED_FLAG = '--unsharded-databases';
 
 /** Finds UDP ports that are currently free. */
 async function gossipPorts(count: number): Promise<number[]> {
@@ -101,7 +105,7 @@ export class OrlopCluster extends RespDeployment<OrlopOptions> {
   }
 
   protected async flagsOf(n: number): Promise<string[]> {
-    const { resp, isStandalone, nameOf } = this.options;
+    const { resp, isStandalone, nameOf, hasDefaultSharding } = this.options;
     if (n === this.#gossipPorts.length) this.#gossipPorts.push(...(await gossipPorts(1)));
     const flags = [
       '--name',
@@ -111,6 +115,10 @@ export class OrlopCluster extends RespDeployment<OrlopOptions> {
     ];
     const seeds = this.initialNodes.map((seed) => `127.0.0.1:${this.#gossipPorts[seed]}`);
     if (!isStandalone) flags.push('--join', seeds.join());
+    const isChosen = hasDefaultSharding || this.options.flags?.includes(UNSHARDED_FLAG);
+    // No benchmark uses this database. A baseline may be too old for the value `none`.
+    if (resp !== undefined && resp !== 'cluster' && !isStandalone && !isChosen)
+      flags.push(UNSHARDED_FLAG, '15');
     if (resp === undefined || (resp === 'first' && n > 0)) return flags;
     this.#respPorts[n] ??= await freePort();
     const portFlag = resp === 'cluster' ? '--resp-cluster-port' : '--resp-port';

@@ -10,9 +10,9 @@
  * `--bootstrap-expect` (`bootstrapGate.ts`).
  */
 
-import { databasesIn } from '../../base/databases.js';
+import { formatDatabases } from '../../base/databases.js';
 import { isIp } from '../../base/hosts.js';
-import type { Config } from '../../config/config.js';
+import { type Config, defaultUnsharded } from '../../config/config.js';
 import {
   type Bootstrap,
   type BootstrapSettings,
@@ -22,7 +22,7 @@ import {
 import type { Topology } from '../../topology/topology.js';
 import { normalizeAddress, splitAddress } from '../discovery/discovery.js';
 import type { Gossip } from '../membership/gossip.js';
-import { endpointOfMember, type Seed } from '../membership/member.js';
+import { endpointOfMember, type MemberRecord, type Seed } from '../membership/member.js';
 
 /**
  * Warnings for bootstrap settings that differ from the cluster's. They apply only when a cluster is
@@ -47,10 +47,16 @@ export function ignoredSettings(
       `correct the setting${command ? `, or run "orlop cluster ${command}"` : ''}`;
     if (name === 'replicas') return warning(value, actual, `set-replicas ${value}`);
     if (name !== 'unsharded-databases') return warning(value, actual);
-    const listOf = (mask: unknown): string => databasesIn(Number(mask)).join() || 'none';
+    const listOf = (mask: unknown): string => formatDatabases(Number(mask));
     const missing = Number(value) & ~Number(actual);
     return warning(listOf(value), listOf(actual), missing ? `unshard ${listOf(missing)}` : '');
   });
+}
+
+/** The mask of the unsharded databases of the cluster that these voters form. */
+export function unshardedFor({ settings }: Bootstrap, voters: readonly MemberRecord[]): number {
+  const ports = voters.map((it) => ({ resp: it.plainRespPort, 'resp-cluster': it.respPort }));
+  return settings.unsharded ?? defaultUnsharded(settings.partitioner, ports);
 }
 
 /** Whether the join list consists of one DNS name. */

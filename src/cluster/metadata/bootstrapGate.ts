@@ -9,6 +9,7 @@
  *
  * - no node is known to be in a cluster,
  * - there are enough voters, and no node that matters has other bootstrap settings,
+ * - the databases are not about to be unsharded by default on more nodes than they have copies,
  * - at most one voter has keys from running alone,
  * - every listed address has responded, or has been silent for a long time, and
  * - the voters see the same live nodes, and have done so for long enough to hear from a cluster.
@@ -27,7 +28,7 @@ import { digestOf } from '../../topology/murmur.js';
 import { REFRESH_INTERVAL_MS } from '../discovery/discovery.js';
 import type { Gossip } from '../membership/gossip.js';
 import { type GossipMember, isPresent } from '../membership/member.js';
-import { bootstrapWaitReason } from './bootstrap.js';
+import { bootstrapWaitReason, unshardedFor } from './bootstrap.js';
 import { type BootstrapStatus, hasUnsharedKeys } from './bootstrapStatus.js';
 import { LISTEN_TICKS, type StatusExchange } from './statusExchange.js';
 
@@ -44,7 +45,9 @@ export interface GateState {
   readonly voters: readonly string[];
   /** The reason why the node waits, for operators. */
   readonly reason: string;
-  /** Whether nodes disagree on their settings, which only an operator can resolve. */
+  /** The mask of the unsharded databases that the voters start with. */
+  readonly unsharded?: number;
+  /** Whether the nodes' settings are in conflict, which only an operator can resolve. */
   readonly isConflict?: boolean;
 }
 
@@ -66,6 +69,27 @@ export function viewDigest(gossip: Gossip): string {
 
 const idsOf = (nodes: readonly GossipMember[]): string => formatList(nodes.map(({ id }) => id));
 const closed = (reason: string): GateState => ({ voters: [], reason });
+
+/**
+ * While every node has every key, unsharded databases cost no memory. On more nodes they would
+ * waste some, and sharded ones would break clients, so neither is a safe default.
+ */
+function missingChoice(
+  bootstrap: Bootstrap,
+  voters: readonly GossipMember[],
+): GateState | undefined {
+  const { expect, seeds, settings } = bootstrap;
+  const standbys = voters.filter(({ weight }) => weight === 0).length;
+  const nodes = Math.max(voters.length, expect ?? seeds.length) - standbys;
+  const isByDefault = settings.unsharded === undefined && unshardedFor(bootstrap, voters) !== 0;
+  if (!isByDefault || nodes <= settings.replicas) return undefined;
+  const reason =
+    `cannot bootstrap: with --resp-port and more nodes (${nodes}) than copies ` +
+    `(${settings.replicas}), restart all nodes with --unsharded-databases. With "all", each ` +
+    'database behaves like one Redis, and must fit on one node. With "none", keys spread over ' +
+    'all nodes, and transactions and scripts need hash tags. A list such as 0,2 mixes the two';
+  return { voters: [], reason, isConflict: true };
+}
 
 export class BootstrapGate {
   readonly #gossip: Gossip;
@@ -160,6 +184,8 @@ export class BootstrapGate {
       return closed(this.#tooFewReason(expect, live, voters));
     if (voters.every(({ weight }) => weight === 0))
       return closed('all nodes found are standbys; waiting for a node with a weight above 0');
+    const choice = missingChoice(bootstrap, voters);
+    if (choice !== undefined) return choice;
     const withKeys = voters.filter((node) => hasUnsharedKeys(this.#statusOf(node) ?? own));
     if (withKeys.length > 1) {
       return closed(
@@ -178,7 +204,8 @@ export class BootstrapGate {
       return closed(`found ${idsOf(voters)}; ${wait}`);
     }
     const reason = `bootstrapping a cluster with ${idsOf(voters)}`;
-    return { voters: voters.map(({ id }) => id), reason };
+    const unsharded = unshardedFor(bootstrap, voters);
+    return { voters: voters.map(({ id }) => id), unsharded, reason };
   }
 
   #tooFewReason(

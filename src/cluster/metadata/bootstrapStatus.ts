@@ -8,7 +8,7 @@
  * Flags: bit 0 `hasSeeds`, bit 1 `listsAllMembers`. A later release may append fields.
  */
 
-import { databasesIn } from '../../base/databases.js';
+import { formatDatabases } from '../../base/databases.js';
 import * as field from '../../base/fieldCodec.js';
 import { FieldReader, FieldWriter, tryDecode } from '../../base/fields.js';
 import { type Bootstrap, isListedSeed } from '../../topology/bootstrap.js';
@@ -77,7 +77,8 @@ export function preferredOf(statuses: readonly BootstrapStatus[]): BootstrapStat
 export function describeSettings(bootstrap: Bootstrap): string {
   const { expect, seeds, group, settings } = bootstrap;
   const { replicas, strategy, partitioner, shards, unsharded } = settings;
-  const optional = unsharded ? ` --unsharded-databases ${databasesIn(unsharded)}` : '';
+  const optional =
+    unsharded === undefined ? '' : ` --unsharded-databases ${formatDatabases(unsharded)}`;
   const shared = `--strategy ${strategy} --partitioner ${partitioner}${optional}`;
   if (expect === undefined) {
     const list = `a --join list of ${seeds.length} (digest ${group.slice(0, 8)})`;

@@ -199,10 +199,10 @@ class MetadataConsensus {
 
   /** The value to propose when no acceptor reports an accepted one. */
   #valueToPropose(promisers: readonly Member[]): EncodedTopology | undefined {
-    const { hardState, bootstrap } = this.state;
+    const { hardState, bootstrap, unsharded } = this.state;
     const { current } = hardState;
     if (current === undefined) {
-      const first = bootstrap === undefined ? undefined : initialTopology(bootstrap, promisers);
+      const first = bootstrap && initialTopology(bootstrap, promisers, unsharded);
       return first === undefined ? undefined : encodeTopology(first);
     }
     this.onMembersAlive(promisers.map(({ id }) => id));
@@ -430,7 +430,7 @@ export function consensusStep(state: ConsensusState, event: Event): Effects {
       machine.update(withoutDemotionsOf(machine.state, event.ids));
       break;
     case 'votersDiscovered':
-      machine.update({ discoveredVoters: event.voters });
+      machine.update({ discoveredVoters: event.voters, unsharded: event.unsharded });
       break;
     case 'dissolve':
       machine.dissolve(event.peers);

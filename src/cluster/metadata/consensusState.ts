@@ -32,6 +32,8 @@ export interface ConsensusState {
   readonly bootstrap?: Bootstrap | undefined;
   /** The sorted ids of the voters of the bootstrap, while the bootstrap gate is open. */
   readonly discoveredVoters?: readonly string[];
+  /** The mask of the unsharded databases that those voters start with. */
+  readonly unsharded?: number | undefined;
   /** Ordered changes derived from member liveness. Discarded when the topology changes. */
   readonly reconcileActions: readonly Change[];
   /** Requested changes, in order. */
@@ -52,7 +54,11 @@ export type Event =
   /** These members are alive: cancel pending changes that would remove them. */
   | { readonly kind: 'alive'; readonly ids: readonly string[] }
   /** The bootstrap gate has opened with these voters or, if there are none, closed. */
-  | { readonly kind: 'votersDiscovered'; readonly voters: readonly string[] }
+  | {
+      readonly kind: 'votersDiscovered';
+      readonly voters: readonly string[];
+      readonly unsharded?: number;
+    }
   /** Dissolves a one-node cluster and sends join requests to `peers`. */
   | { readonly kind: 'dissolve'; readonly peers: readonly string[] };
 

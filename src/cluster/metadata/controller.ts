@@ -34,7 +34,7 @@ import { haveSameVersions } from '../../topology/versions.js';
 import type { Gossip } from '../membership/gossip.js';
 import { isPresent } from '../membership/member.js';
 import { RPC_TOPICS } from '../transport/rpc.js';
-import { findOwnSeed } from './bootstrap.js';
+import { findOwnSeed, unshardedFor } from './bootstrap.js';
 import { BootstrapGate, viewDigest } from './bootstrapGate.js';
 import {
   type BootstrapStatus,
@@ -89,7 +89,7 @@ export interface ControllerDeps
   readonly onEmptyState?: () => void;
   /** Called periodically, with the reason, while this node has no cluster. */
   readonly onWaiting?: (reason: string) => void;
-  /** Called when that reason changes. `isConflict`: nodes have different bootstrap settings. */
+  /** Called when that reason changes. `isConflict`: an operator must change the settings. */
   readonly onWaitReason?: (reason: string, isConflict: boolean) => void;
 }
 
@@ -265,7 +265,8 @@ export class Controller {
     // A standby cannot form a cluster, so it waits at the gate.
     this.#isFormingAlone = formsAlone === true && gossip.self.weight > 0;
     metadata.start();
-    if (formsAlone) metadata.setDiscoveredVoters([gossip.self.id]);
+    if (formsAlone)
+      metadata.setDiscoveredVoters([gossip.self.id], unshardedFor(this.#bootstrap, [gossip.self]));
     // At once, so that the version of an upgraded single node can be raised when it is ready.
     else if (known !== undefined && metadata.isAlone) this.#updateOwnEntry(known);
     this.#timer = this.#deps.timers.every(TICK_MS, () => {
@@ -516,7 +517,7 @@ export class Controller {
     const reason = this.departures.hasLeft ? DEPARTED_REASON : this.#refusal || state.reason;
     const isNew = reason !== this.#gateReason;
     this.#gateReason = reason;
-    this.metadata.setDiscoveredVoters(state.voters);
+    this.metadata.setDiscoveredVoters(state.voters, state.unsharded);
     if (isNew) this.#deps.onWaitReason?.(reason, state.isConflict ?? false);
   }
 

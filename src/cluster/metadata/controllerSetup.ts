@@ -194,7 +194,7 @@ export function setUpController(deps: ControllerSetupDeps): Controller {
         onWaiting: (reason) => log.warn({ reason }, 'waiting to join a cluster'),
         onWaitReason: (reason, isConflict) => {
           deps.onWaitReason(reason);
-          if (isConflict) log.error({ reason }, 'nodes disagree on the bootstrap settings');
+          if (isConflict) log.error({ reason }, 'the settings allow no bootstrap');
           else if (config.cluster.bootstrapExpect !== undefined)
             log.info({ reason }, 'waiting to bootstrap or join a cluster');
         },

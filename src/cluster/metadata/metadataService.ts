@@ -193,10 +193,13 @@ export class MetadataService {
     return isDissolved(this.#state.hardState);
   }
 
-  /** Sets the voters of the bootstrap. With none, this node does not vote in it. */
-  setDiscoveredVoters(voters: readonly string[]): void {
+  /**
+   * Sets the voters of the bootstrap, and the mask of the databases that they leave unsharded. With
+   * no voters, this node does not vote in it.
+   */
+  setDiscoveredVoters(voters: readonly string[], unsharded = 0): void {
     const wasClosed = (this.#state.discoveredVoters ?? []).length === 0;
-    this.#enqueue({ event: { kind: 'votersDiscovered', voters } });
+    this.#enqueue({ event: { kind: 'votersDiscovered', voters, unsharded } });
     if (wasClosed && voters.length > 0) this.#retry();
   }
 

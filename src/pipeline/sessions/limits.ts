@@ -6,7 +6,7 @@ import type { ConsistencyLevel } from '../../base/consistencyLevel.js';
 import type { Quota } from '../../base/databases.js';
 import { maxFrameBytes } from '../../base/frameLimit.js';
 import type { WorkLimits } from '../../base/workBudget.js';
-import type { Config } from '../../config/config.js';
+import { type Config, defaultUnsharded } from '../../config/config.js';
 import { requestHeapBytes, tableBytes } from '../../config/processBudget.js';
 import type { SessionMemoryLimits } from './sessionMemory.js';
 
@@ -149,7 +149,9 @@ export function limitsOf(config: Config, threads: number, openFiles: number): Li
     routing: config.cluster.routing,
     zone: config.cluster.zone,
     consistency: config.cluster.consistency,
-    unsharded: config.cluster.unsharded,
+    unsharded:
+      config.cluster.unsharded ??
+      defaultUnsharded(config.cluster.partitioner, [config.protocolPorts ?? {}]),
     quotas: config.quotas,
     budget: threadBudget(config, threads),
     tableBytes: tableBytes(config.budget, threads),

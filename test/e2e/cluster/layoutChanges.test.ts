@@ -1,4 +1,5 @@
 /** The copies and the unsharded databases of a running cluster. The tests build on each other. */
+
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, it, onTestFinished } from 'vitest';
@@ -7,6 +8,7 @@ import { openDatabase } from '../../support/openClient.js';
 import type { RespClient } from '../../support/respClient.js';
 import { tempDir } from '../../support/tempDir.js';
 import { orlop } from '../support/cli.js';
+import { SHARDED } from '../support/cluster.js';
 import { fetchStatus } from '../support/documents.js';
 import { startServer, type TestServer } from '../support/server.js';
 import { TestCluster } from '../support/testCluster.js';
@@ -15,7 +17,7 @@ const FILLER = 'x'.repeat(4000);
 const folder = tempDir();
 // The quota keeps the checked keys of database 0 from eviction, while database 1 fills the memory.
 const cluster = TestCluster.shared((name) => [
-  ...['--resp-port', '0', '--replicas', '2', '--data-dir', join(folder, name)],
+  ...['--resp-port', '0', ...SHARDED, '--replicas', '2', '--data-dir', join(folder, name)],
   ...['--memory', '32mb', '--max-value', '256kb', '--arenas', name === 'c' ? '1' : '2'],
   ...['--quota', '0=4mb,2=4mb:noeviction', '--failure-timeout', '10s'],
 ]);

@@ -1,4 +1,5 @@
 /** Unsharded databases in a cluster with more nodes than copies. The tests build on each other. */
+
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -9,6 +10,7 @@ import type { RespClient } from '../../support/respClient.js';
 import { tempDir } from '../../support/tempDir.js';
 import { waitFor } from '../../support/waitFor.js';
 import { orlop } from '../support/cli.js';
+import { SHARDED } from '../support/cluster.js';
 import { fetchKeyCount, fetchStatus } from '../support/documents.js';
 import { RESP_PORT_FLAGS, respClusterPortOf, scanAll } from '../support/respPorts.js';
 import type { TestServer } from '../support/server.js';
@@ -168,7 +170,7 @@ it('a replica takes over, and a master that has lost its disk gets all keys back
 
 it('backups restore to and from a node without unsharded databases', async () => {
   const other = await startTemporaryServer({
-    flags: ['--name', 'y', '--threads', '0', '--resp-port', '0'],
+    flags: ['--name', 'y', '--threads', '0', '--resp-port', '0', ...SHARDED],
   });
   const copy = async (from: TestServer, to: TestServer): Promise<void> => {
     const file = join(tempDir(), 'backup.orlop');

@@ -13,7 +13,7 @@ import {
   type TestCertificate,
   writeCertificate,
 } from '../support/certificates.js';
-import { NO_FAULTS } from '../support/cluster.js';
+import { NO_FAULTS, SHARDED } from '../support/cluster.js';
 import { freePorts } from '../support/ports.js';
 import { keyOf, SecretFolder, usersFile } from '../support/security.js';
 import { RPC_PORT_FLAGS, startServer, type TestServer } from '../support/server.js';
@@ -69,7 +69,7 @@ export class SecureCluster {
     const flags = [
       ...NO_FAULTS,
       ...RPC_PORT_FLAGS,
-      ...['--resp-port', '0'],
+      ...['--resp-port', '0', ...SHARDED],
       ...writeCertificate(folder.path, 'server', await makeCertificate({ issuer })),
       ...['--tls-ca', folder.write('ca.pem', issuer.cert), '--tls-client-auth', 'optional'],
       ...['--users-file', this.writeUsers(), '--firewall-file', this.writeFirewall()],

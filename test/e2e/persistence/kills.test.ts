@@ -1,10 +1,12 @@
 /** Kills a loaded node, and checks that no acknowledged write is undone. `KILLS=100` repeats it. */
+
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { openClient } from '../../support/openClient.js';
 import { RespClient } from '../../support/respClient.js';
 import { upTo } from '../../support/stores.js';
 import { tempDir } from '../../support/tempDir.js';
 import { VARIANT } from '../../support/tier.js';
+import { SHARDED } from '../support/cluster.js';
 import { respPortOf } from '../support/respPorts.js';
 import { startServer, type TestServer } from '../support/server.js';
 import { TestCluster } from '../support/testCluster.js';
@@ -90,6 +92,7 @@ describe.each([
     const folder = tempDir();
     const cluster = await TestCluster.start((name) => [
       ...common,
+      ...SHARDED,
       '--data-dir',
       `${folder}/${name}`,
     ]);

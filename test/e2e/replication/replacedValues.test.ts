@@ -2,6 +2,7 @@
  * Runs the check of `support/replaced/` on real nodes, for what the simulator lacks: the protocols'
  * own ports and clients, the disk tier, and real threads and disks.
  */
+
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as wait } from 'node:timers/promises';
@@ -21,6 +22,7 @@ import { tempDir } from '../../support/tempDir.js';
 import { byTier, VARIANT } from '../../support/tier.js';
 import type { Call, Consistency, Outcome, ProtocolClient } from '../conformance/adapter.js';
 import { ADAPTERS } from '../conformance/adapters.js';
+import { SHARDED } from '../support/cluster.js';
 import { freePort } from '../support/ports.js';
 import { RPC_PORT_FLAGS, type TestServer } from '../support/server.js';
 import { TestCluster } from '../support/testCluster.js';
@@ -30,7 +32,7 @@ const HOST = '127.0.0.1';
 const SIZES = [3, 1];
 const FLAGS = [
   ...['--memory', '8mb', '--data-file-size', '1mb', '--cluster-key', 'ab'.repeat(32)],
-  ...['--resp-port', '0', ...RPC_PORT_FLAGS],
+  ...['--resp-port', '0', ...SHARDED, ...RPC_PORT_FLAGS],
 ];
 const TIER_FLAGS = ['--tier', 'ssd:16mb'];
 /** The client library, which follows the topology. */

@@ -10,6 +10,9 @@ export const NO_IO_THREADS = ['--threads', '0'] as const;
 /** For a cluster in which no node fails, so that a busy machine cannot get one declared dead. */
 export const NO_FAULTS = ['--failure-timeout', '2m'] as const;
 
+/** For a cluster that has only `--resp-port`, and whose keys need several masters. */
+export const SHARDED = ['--unsharded-databases', 'none'] as const;
+
 /** Starts a cluster node. Does not wait for it to join the cluster. */
 export function startMember(
   name: string,

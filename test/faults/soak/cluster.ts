@@ -42,6 +42,7 @@ const FLAGS = [
   ...['--tier', 'ssd:16mb', '--data-file-size', '1mb'],
   ...['--quota', `0=2mb:noeviction,${DATABASES.small}=${SMALL_QUOTA_BYTES}b:noeviction`],
   ...['--grpc-port', `${PORTS.grpc}`, '--thrift-port', `${PORTS.thrift}`],
+  ...['--unsharded-databases', 'none'],
   // Redis clients cannot name a level.
   ...['--resp-port', `${PORTS.resp}`, '--consistency', 'quorum'],
   // A loaded machine can starve a thread, which the node would log as an error.

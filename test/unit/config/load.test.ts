@@ -375,12 +375,14 @@ describe('cluster settings', () => {
   it('parse the unsharded databases, which need slots', () => {
     const flags = { 'unsharded-databases': '15, 0,2' };
     expect(configured(flags).unsharded).toBe(0x8005);
-    expect(configured({ 'unsharded-databases': '' }).unsharded).toBeUndefined();
+    expect(configured({}).unsharded).toBeUndefined();
     expect(() => configured({ ...flags, partitioner: 'range' })).toThrow(/requires slots/);
     for (const [yaml, mask] of [
       ['0', 1],
       ['[0, 2]', 5],
       ['0,2', 5],
+      ['None', 0],
+      ['all', 0xffff],
     ] as const) {
       const file = write('unsharded.yaml', `unsharded-databases: ${yaml}`);
       expect(loadConfig({ machine, file }).config.cluster.unsharded).toBe(mask);
@@ -395,7 +397,8 @@ describe('cluster settings', () => {
   it.each([
     ['unsharded-databases', '16'],
     ['unsharded-databases', '0,'],
-    ['unsharded-databases', 'all'],
+    ['unsharded-databases', 'all,2'],
+    ['unsharded-databases', ''],
     ['join', 'a'],
     ['join', 'a:7701 b:7701'],
     ['name', 'a b'],
