@@ -32,7 +32,7 @@ function filesUnder(folder) {
   if (!existsSync(folder)) return [];
   return readdirSync(folder, { withFileTypes: true }).flatMap((entry) => {
     const path = join(folder, entry.name);
-    // What `test:compat` and `test:adapters` install and generate is no input of the build.
+    // What the tests in test/compat install and generate is no input of the build.
     if (entry.name === 'node_modules' || entry.name === 'build') return [];
     return entry.isDirectory() ? filesUnder(path) : [path];
   });

@@ -1,7 +1,7 @@
 /**
  * Installs the frameworks of `test/compat/adapters`, and runs the adapters inside them:
  *
- *   npm run test:adapters -- [VITEST FLAGS]
+ *   node scripts/testAdapters.mjs [VITEST FLAGS]
  */
 import { spawnSync } from 'node:child_process';
 import { delimiter, dirname } from 'node:path';
@@ -11,7 +11,7 @@ import { findNode } from './findNode.mjs';
 const FOLDER = 'test/compat/adapters';
 
 function fail(message) {
-  process.stderr.write(`test:adapters: ${message}\n`);
+  process.stderr.write(`testAdapters: ${message}\n`);
   process.exit(2);
 }
 
@@ -28,13 +28,13 @@ function run(command, ...args) {
 }
 
 const install = ['ci', '--prefix', FOLDER, '--ignore-scripts', '--prefer-offline', '--no-audit'];
-if (process.env.VARIANTS === 'one') {
-  // The devDependencies are the large frameworks, whose tests a plain .ci/run leaves out.
+if (process.env.TEST_SET === 'ci') {
+  // The devDependencies are the large frameworks, whose tests are nightly.
   run('npm', ...install, '--omit=dev');
 } else {
   run('npm', ...install);
   run(node, 'scripts/build.mjs', 'declarations');
   run('npm', 'run', 'tsc', '--', '-p', FOLDER);
 }
-const vitest = ['node_modules/vitest/vitest.mjs', 'run', '--project', 'adapters'];
+const vitest = ['node_modules/vitest/vitest.mjs', 'run', FOLDER];
 run(node, ...vitest, ...process.argv.slice(2));

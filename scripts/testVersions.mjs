@@ -2,13 +2,12 @@
  * Runs the end-to-end smoke tests on every supported version of Node, and those of the client on
  * Bun and Deno:
  *
- *   npm run test:versions -- [VITEST FLAGS]
- *   NODE_VERSIONS='24 26' npm run test:versions
+ *   node scripts/testVersions.mjs [VITEST FLAGS]
+ *   NODE_VERSIONS='24 26' node scripts/testVersions.mjs
  *
  * The tests, the client and the nodes all run on that version, and the nodes with two I/O threads,
- * which `test/e2e/support/server.ts` verifies. `TIER=nightly` adds the protocol suites in full.
- * `TIER=ci` runs only the oldest and the newest version, apart from the one that runs this script,
- * because `npm test` has covered that. `NODE_VERSIONS` leaves out Bun and Deno.
+ * which `test/e2e/support/server.ts` verifies. `TEST_SET=nightly` adds the protocol suites in full.
+ * `NODE_VERSIONS` leaves out Bun and Deno.
  */
 import { spawnSync } from 'node:child_process';
 import { delimiter, dirname, join } from 'node:path';
@@ -33,17 +32,17 @@ const VITEST = ['node_modules/vitest/vitest.mjs', 'run'];
 const root = fileURLToPath(new URL('..', import.meta.url));
 
 function fail(message) {
-  process.stderr.write(`test:versions: ${message}\n`);
+  process.stderr.write(`testVersions: ${message}\n`);
   process.exit(2);
 }
 
 /** Returns whether the tests passed. */
-function runTests(major, node, tier, selection) {
-  process.stdout.write(`\n== Node ${major}, ${tier}: ${node}\n`);
+function runTests(major, node, set, selection) {
+  process.stdout.write(`\n== Node ${major} ${set}: ${node}\n`);
   const env = {
     ...process.env,
     PATH: `${dirname(node)}${delimiter}${process.env.PATH}`,
-    TIER: tier,
+    TEST_SET: set,
     TEST_THREADS: '2',
     RESULTS_PREFIX: `Node ${major}: `,
   };
@@ -52,8 +51,8 @@ function runTests(major, node, tier, selection) {
 }
 
 function testVersion(major, node) {
-  const passed = runTests(major, node, 'quick', SUITES);
-  if (process.env.TIER !== 'nightly') return passed;
+  const passed = runTests(major, node, '', SUITES);
+  if (process.env.TEST_SET !== 'nightly') return passed;
   const files = NIGHTLY_SUITES.map((suite) => `test/${suite}.test.ts`);
   return runTests(major, node, 'nightly', files) && passed;
 }
@@ -69,20 +68,17 @@ function testRuntime({ name, version, args }) {
   if (installed.status !== 0) fail(`npm did not install ${name} ${version}`);
   const env = {
     ...process.env,
-    TIER: 'quick',
+    TEST_SET: '',
     ORLOP_TEST_NODE: process.execPath,
     RESULTS_PREFIX: `${name}: `,
   };
-  const selection = ['--project', 'smoke', 'test/smoke/client.test.ts', ...process.argv.slice(2)];
+  const selection = ['test/smoke/client.test.ts', ...process.argv.slice(2)];
   const program = join(prefix, 'node_modules', '.bin', name);
   const options = { cwd: root, env, stdio: 'inherit' };
   return spawnSync(program, [...args, ...VITEST, ...selection], options).status === 0;
 }
 
-const running = process.versions.node.split('.')[0];
-const inCi = [SUPPORTED[0], SUPPORTED.at(-1)].filter((major) => major !== running);
-const majors =
-  process.env.NODE_VERSIONS?.match(/[^\s,]+/g) ?? (process.env.TIER === 'ci' ? inCi : SUPPORTED);
+const majors = process.env.NODE_VERSIONS?.match(/[^\s,]+/g) ?? SUPPORTED;
 const unknown = majors.find((major) => !SUPPORTED.includes(major));
 if (unknown !== undefined) fail(`NODE_VERSIONS takes ${SUPPORTED.join(', ')}, not ${unknown}`);
 const nodes = majors.map((major) => [major, findNode(major, fail)]);
@@ -92,6 +88,6 @@ const failed = [
   ...runtimes.filter((runtime) => !testRuntime(runtime)).map(({ name }) => name),
 ];
 if (failed.length > 0) {
-  process.stderr.write(`test:versions: tests failed on ${failed.join(', ')}\n`);
+  process.stderr.write(`testVersions: tests failed on ${failed.join(', ')}\n`);
   process.exitCode = 1;
 }

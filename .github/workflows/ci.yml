@@ -15,26 +15,12 @@ concurrency:
 
 jobs:
   test:
-    name: ${{ matrix.part }} ${{ matrix.shard }} on Node ${{ matrix.node }}
+    name: plain CI on Node ${{ matrix.node }}
     strategy:
       fail-fast: false
       matrix:
-        include:
-          - { part: quick, node: 20 }
-          - { part: quick, node: 22 }
-          - { part: quick, node: 24 }
-          - { part: quick, node: 26 }
-          - { part: e2e, node: 24, shard: 1/3 }
-          - { part: e2e, node: 24, shard: 2/3 }
-          - { part: e2e, node: 24, shard: 3/3 }
-          # The image's Node, on which the suites about sockets also test uWebSockets.js.
-          - { part: e2e, node: 22, shard: 1/3 }
-          - { part: e2e, node: 22, shard: 2/3 }
-          - { part: e2e, node: 22, shard: 3/3 }
-          - { part: faults, node: 24 }
-          - { part: sim, node: 24 }
-          - { part: compat, node: 24 }
-          - { part: packages, node: 24 }
+        # 22 is the image's Node, on which the suites about sockets also test uWebSockets.js.
+        node: [22, 24]
     runs-on: ubuntu-24.04
     # .ci/run installs Debian's packages as root, and its tests make network and mount namespaces.
     container:
@@ -50,18 +36,23 @@ jobs:
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none
-      - run: .ci/run ${{ matrix.part }}
-        env:
-          SHARD: ${{ matrix.shard }}
+      - run: .ci/run
       - if: always()
         uses: actions/upload-artifact@v4
         with:
-          name: reports-${{ matrix.part }}-${{ strategy.job-index }}
+          name: reports-${{ matrix.node }}
           path: reports
 
-  macos:
-    name: quick on macOS
-    runs-on: macos-15
+  unit:
+    name: unit tests on ${{ matrix.os }} and Node ${{ matrix.node }}
+    strategy:
+      fail-fast: false
+      matrix:
+        include:
+          - { os: ubuntu-24.04, node: 20 }
+          - { os: ubuntu-24.04, node: 26 }
+          - { os: macos-15, node: 24 }
+    runs-on: ${{ matrix.os }}
     timeout-minutes: 30
     steps:
       - uses: actions/checkout@v5
@@ -70,10 +61,10 @@ jobs:
           fetch-depth: 0
       - uses: actions/setup-node@v5
         with:
-          node-version: 24
-      - run: .ci/run quick
+          node-version: ${{ matrix.node }}
+      - run: .ci/run check unit
 
-  # test:deploy uses a stand-in for the base image and no engine. This job uses the real ones.
+  # test/deploy uses a stand-in for the base image and no engine. This job uses the real ones.
   compose:
     runs-on: ubuntu-24.04
     timeout-minutes: 20

@@ -9,22 +9,12 @@ permissions:
   contents: read
 
 jobs:
-  parts:
-    name: ${{ matrix.part }} ${{ matrix.shard }}
+  test:
+    name: ${{ matrix.step }}
     strategy:
       fail-fast: false
       matrix:
-        include:
-          - { part: quick }
-          - { part: e2e, shard: 1/3 }
-          - { part: e2e, shard: 2/3 }
-          - { part: e2e, shard: 3/3 }
-          - { part: faults }
-          - { part: sim, shard: 1/2 }
-          - { part: sim, shard: 2/2 }
-          - { part: compat }
-          - { part: packages }
-          - { part: soak }
+        step: [check, unit, e2e, faults, sim, compat, packages]
     runs-on: ubuntu-24.04
     # As in ci.yml, but on the image's Node, where the socket suites also test uWebSockets.js.
     container:
@@ -40,14 +30,13 @@ jobs:
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none
-      - run: .ci/run ${{ matrix.part }}
+      - run: .ci/run ${{ matrix.step }}
         env:
-          TIER: nightly
-          SHARD: ${{ matrix.shard }}
+          TEST_SET: nightly
       - if: always()
         uses: actions/upload-artifact@v4
         with:
-          name: reports-${{ matrix.part }}-${{ strategy.job-index }}
+          name: reports-${{ matrix.step }}
           path: |
             reports
             /tmp/orlop-soak-*
@@ -58,8 +47,8 @@ jobs:
       fail-fast: false
       matrix:
         command:
-          - npm run test:cluster
-          - npm run test:crash -- --small
+          - npm run faults -- cluster
+          - npm run faults -- crash --small
     runs-on: ubuntu-24.04
     # As in ci.yml.
     container:
@@ -76,16 +65,16 @@ jobs:
       - run: .ci/run --install-only
       - run: ${{ matrix.command }}
 
-  # These start containers themselves, so they run directly on the machine.
-  deployment:
+  # The step `hosts` of .ci/run. It starts containers itself, so it runs directly on the machine.
+  hosts:
     name: ${{ matrix.command }}
     strategy:
       fail-fast: false
       matrix:
         command:
-          - npm run test:deploy
-          - npm run test:ansible
-          - PROJECT=ansible-aws npm run test:ansible
+          - npx vitest run test/deploy
+          - test/ansible/run.sh
+          - SUITE=aws test/ansible/run.sh
     runs-on: ubuntu-24.04
     timeout-minutes: 120
     steps:
@@ -103,4 +92,4 @@ jobs:
           sudo apt-get install --yes --no-install-recommends
           buildah podman runc debootstrap debian-archive-keyring iproute2 prometheus
       - run: npm ci
-      - run: sudo env "PATH=$PATH" ${{ matrix.command }}
+      - run: sudo env "PATH=$PATH" TEST_SET=nightly ${{ matrix.command }}

@@ -8,7 +8,7 @@ import { packageFile } from '../../src/base/packageRoot.js';
 
 function required(name: string): string {
   const value = process.env[name];
-  if (value === undefined) throw new Error('start these tests with: npm run test:ansible');
+  if (value === undefined) throw new Error('start these tests with: test/ansible/run.sh');
   return value;
 }
 

@@ -1,9 +1,8 @@
 #!/usr/bin/env bash
 #
-# npm run test:ansible: runs the playbooks against four Debian hosts under systemd-nspawn. Needs
-# root on Debian or Ubuntu, and a built package. Arguments go to Vitest. The tests build on each
-# other, so the first failure ends the run, unless BAIL=0 is set. PROJECT=ansible-aws uses the
-# inventory of the AWS templates.
+# Runs the playbooks against four Debian hosts under systemd-nspawn. Needs root on Debian or Ubuntu,
+# and a built package. Arguments go to Vitest. The tests build on each other, so the first failure
+# ends the run, unless BAIL=0 is set. SUITE=aws uses the inventory of the AWS templates.
 #
 # The tests run in their own process, mount and network namespaces. When they end, for whatever
 # reason, the kernel therefore removes every process, mount and interface that they made.
@@ -55,7 +54,7 @@ clean_up() {
   rm -rf --one-file-system "$work"
 }
 
-[ "$(id -u)" -eq 0 ] || fail 'test:ansible needs root, to start hosts in namespaces'
+[ "$(id -u)" -eq 0 ] || fail 'the Ansible tests need root, to start hosts in namespaces'
 install_packages
 build_image
 
@@ -64,13 +63,13 @@ trap clean_up EXIT
 trap 'exit 130' INT TERM
 node scripts/packServer.mjs --cpu "$(node -p process.arch)" --out "$work"
 truncate --size 512M "$work/disk"
-device=$(losetup --find --show "$work/disk") || fail 'test:ansible needs a free loop device'
+device=$(losetup --find --show "$work/disk") || fail 'the Ansible tests need a free loop device'
 
 export TEST_IMAGE=$IMAGE TEST_WORK=$work TEST_DEVICE=$device
 # The shell stays as process 1, to reap orphans.
 unshare --pid --fork --kill-child --mount-proc --net \
   bash -c 'node_modules/.bin/vitest run "$@"; exit' \
-  bash --project "${PROJECT:-ansible}" --bail "${BAIL:-1}" --reporter verbose "$@" &
+  bash "test/ansible/${SUITE:-playbooks}" --bail "${BAIL:-1}" --reporter verbose "$@" &
 tests=$!
 status=0
 wait "$tests" || status=$?

@@ -19,8 +19,8 @@ import {
   type RespFrame,
 } from '../support/respClient.js';
 import { effort, replayLine, seed } from '../support/seed.js';
+import { bySet, nightlyAfterFirst } from '../support/sets.js';
 import { useTempDir } from '../support/tempDir.js';
-import { byTier, variants } from '../support/tier.js';
 import { waitFor } from '../support/waitFor.js';
 import { Comparison, forRedis, nameOf } from './differential/comparison.js';
 import {
@@ -37,8 +37,8 @@ import { compareWaiters } from './differential/waiters.js';
 import { drawCommands, keysIn } from './differential/workload.js';
 
 const FILE = 'test/compat/differential.test.ts';
-const COMMANDS = effort * byTier({ quick: 60_000, nightly: 400_000 });
-const SMALL_COMMANDS = COMMANDS * byTier({ ci: 0.5, nightly: 1 });
+const COMMANDS = effort * bySet({ quick: 60_000, nightly: 400_000 });
+const SMALL_COMMANDS = COMMANDS * bySet({ ci: 0.5, nightly: 1 });
 const WAITER_STEPS = COMMANDS / 400;
 const MAX_PIPELINE = 400;
 /** Commands of one slot can take a round trip each, which counts towards the later deadlines. */
@@ -184,7 +184,7 @@ it.each([
 });
 
 it.each(
-  variants([
+  nightlyAfterFirst([
     { arenas: 3, version: 3, hasTrees: true, events: 'EA' },
     { arenas: 1, version: 2, hasTrees: false },
   ] as const),
@@ -193,7 +193,7 @@ it.each(
   await compare(node.respPort, { ...run, count: COMMANDS / 4, favorites: STREAM_NAMES });
 });
 
-it.each(variants([1, 3]))(
+it.each(nightlyAfterFirst([1, 3]))(
   'replies like Redis on four threads at once, with %i arenas',
   async (arenas) => {
     const { respPort } = await startNode('--threads', '4', '--arenas', `${arenas}`);
@@ -332,22 +332,25 @@ describe('a cluster', () => {
     [false, true].map((isTracking) => ({ level, isTracking })),
   ).map((run, n) => ({ ...run, n }));
 
-  it.each(variants(runs))('replies like Redis at $level, tracking: $isTracking', async (run) => {
-    const { level, isTracking, n } = run;
-    const { httpUrl, respPort } = cluster.at(n % 3);
-    const body = JSON.stringify({ settings: { consistency: level } });
-    const headers = { 'content-type': 'application/json' };
-    const changed = await fetch(`${httpUrl}/v1/settings`, { method: 'POST', headers, body });
-    expect(changed.status).toBe(200);
-    // The last runs have them, since they stay on.
-    const events = n >= runs.length - 2 && 'KEA';
-    const common = { version: 3, isTracking, events } as const;
-    await compare(respPort, { ...common, count: COMMANDS / 60, hasTrees: false, tag: `${n}0` });
-    await compare(respPort, { ...common, count: COMMANDS / 300, hasTrees: true, tag: `${n}1` });
-    // The events of different nodes have no order.
-    const spread = { ...common, events: false, isSpread: true, prefix: `${n}3` } as const;
-    await compare(respPort, { ...spread, count: COMMANDS / 30, hasTrees: false });
-    const ports = cluster.servers.map((server) => server.respPort);
-    if (!isTracking) await compareWaiters(ports, WAITER_STEPS / 3, replayLine(FILE), `${n}2`);
-  });
+  it.each(nightlyAfterFirst(runs))(
+    'replies like Redis at $level, tracking: $isTracking',
+    async (run) => {
+      const { level, isTracking, n } = run;
+      const { httpUrl, respPort } = cluster.at(n % 3);
+      const body = JSON.stringify({ settings: { consistency: level } });
+      const headers = { 'content-type': 'application/json' };
+      const changed = await fetch(`${httpUrl}/v1/settings`, { method: 'POST', headers, body });
+      expect(changed.status).toBe(200);
+      // The last runs have them, since they stay on.
+      const events = n >= runs.length - 2 && 'KEA';
+      const common = { version: 3, isTracking, events } as const;
+      await compare(respPort, { ...common, count: COMMANDS / 60, hasTrees: false, tag: `${n}0` });
+      await compare(respPort, { ...common, count: COMMANDS / 300, hasTrees: true, tag: `${n}1` });
+      // The events of different nodes have no order.
+      const spread = { ...common, events: false, isSpread: true, prefix: `${n}3` } as const;
+      await compare(respPort, { ...spread, count: COMMANDS / 30, hasTrees: false });
+      const ports = cluster.servers.map((server) => server.respPort);
+      if (!isTracking) await compareWaiters(ports, WAITER_STEPS / 3, replayLine(FILE), `${n}2`);
+    },
+  );
 });

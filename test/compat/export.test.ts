@@ -11,7 +11,6 @@ import { TestCluster } from '../e2e/support/testCluster.js';
 import { type RedisServer, startRedis } from '../support/redisServer.js';
 import { RespClient, type RespCommand } from '../support/respClient.js';
 import { tempDir } from '../support/tempDir.js';
-import { VARIANT } from '../support/tier.js';
 import { type ClusterRedis, contentsOf, startRedisCluster } from './importSupport.js';
 
 const BINARY = Buffer.from([0xff, 0x00, 0x0d, 0x0a, 0xc3]);
@@ -183,7 +182,7 @@ it('replaces keys only if asked to, and notices those that only Redis has', asyn
   expect(await contentsOf([server.port], [20, 0, 3])).toEqual(expected);
 });
 
-it('reports what Redis refuses or evicts, and leaves no part of a value', VARIANT, async () => {
+it('reports what Redis refuses or evicts, and leaves no part of a value @nightly', async () => {
   const old = await startRedis(['--rename-command', 'HPEXPIREAT', 'other']);
   onTestFinished(() => old.stop());
   const admin = await RespClient.connect(old.port);
@@ -201,7 +200,7 @@ it('reports what Redis refuses or evicts, and leaves no part of a value', VARIAN
   expect((await run(['export', old.url])).evicted).toBeGreaterThan(0);
 });
 
-it('copies a cluster to a Redis Cluster in which a slot is moving', VARIANT, async () => {
+it('copies a cluster to a Redis Cluster in which a slot is moving @nightly', async () => {
   const flags = [...NO_FAULTS, '--resp-port', '0', ...SHARDED, '--max-value', '256kb'];
   const cluster = await TestCluster.start(flags);
   const [first, second] = (await startRedisCluster()) as [ClusterRedis, ClusterRedis];

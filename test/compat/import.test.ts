@@ -28,7 +28,6 @@ import { TestCluster } from '../e2e/support/testCluster.js';
 import { listenInTest } from '../support/listen.js';
 import { type RedisServer, startRedis } from '../support/redisServer.js';
 import { RespClient, type RespCommand } from '../support/respClient.js';
-import { VARIANT } from '../support/tier.js';
 import {
   type ClusterRedis,
   contentsOf,
@@ -63,7 +62,7 @@ afterAll(async () => {
 });
 
 describe('orlop import', () => {
-  it('says how many keys did not fit, and exits with 1', VARIANT, async () => {
+  it('says how many keys did not fit, and exits with 1 @nightly', async () => {
     const small = await startServer({
       flags: ['--memory', '16mb', '--quota', '1=64kb:noeviction'],
     });
@@ -608,37 +607,33 @@ describe('orlop import --follow', () => {
     expect(await contentsOf([node.respPort], [9])).toHaveLength(1);
   });
 
-  it(
-    'follows a Redis Cluster into a cluster, through resharding and a failover',
-    VARIANT,
-    async () => {
-      const masters = await startRedisCluster(true);
-      const [first, second, replica] = masters as [ClusterRedis, ClusterRedis, ClusterRedis];
-      const writer = await RandomWriter.connect(masters.map(({ server }) => server.port));
-      await writer.write(500);
-      writer.start();
-      // The new cluster has keys of its own, which the import must delete.
-      const run = follow(first.server.url, cluster.at(0).url, ['--replace']);
-      await run.next(SAFE);
-      await migrateSlot('{a}', second, first);
-      await writer.write(300);
-      await expect.poll(() => replica.client.call('INFO', 'replication')).toContain('status:up');
-      // The server that the URL names is gone for good.
-      await first.server.stop();
-      await replica.client.call('CLUSTER', 'FAILOVER', 'TAKEOVER');
-      // Redis would take 15 seconds to mark it as failed.
-      for (const { client } of [second, replica]) await client.call('CLUSTER', 'FORGET', first.id);
-      await run.next(/copying all keys again/);
-      await run.next(SAFE);
-      await writer.write(500);
-      await writer.stop();
-      const { code, summary, stderr } = await run.stop();
-      expect([code, summary], `${writer.seed}\n${stderr}`).toMatchObject([0, EQUAL]);
-      const expected = await contentsOf([second.server.port, replica.server.port]);
-      expect(expected.length).toBeGreaterThan(20);
-      expect(await contentsOf([cluster.at(1).respPort]), writer.seed).toEqual(expected);
-    },
-  );
+  it('follows a Redis Cluster into a cluster, as it reshards and fails over @nightly', async () => {
+    const masters = await startRedisCluster(true);
+    const [first, second, replica] = masters as [ClusterRedis, ClusterRedis, ClusterRedis];
+    const writer = await RandomWriter.connect(masters.map(({ server }) => server.port));
+    await writer.write(500);
+    writer.start();
+    // The new cluster has keys of its own, which the import must delete.
+    const run = follow(first.server.url, cluster.at(0).url, ['--replace']);
+    await run.next(SAFE);
+    await migrateSlot('{a}', second, first);
+    await writer.write(300);
+    await expect.poll(() => replica.client.call('INFO', 'replication')).toContain('status:up');
+    // The server that the URL names is gone for good.
+    await first.server.stop();
+    await replica.client.call('CLUSTER', 'FAILOVER', 'TAKEOVER');
+    // Redis would take 15 seconds to mark it as failed.
+    for (const { client } of [second, replica]) await client.call('CLUSTER', 'FORGET', first.id);
+    await run.next(/copying all keys again/);
+    await run.next(SAFE);
+    await writer.write(500);
+    await writer.stop();
+    const { code, summary, stderr } = await run.stop();
+    expect([code, summary], `${writer.seed}\n${stderr}`).toMatchObject([0, EQUAL]);
+    const expected = await contentsOf([second.server.port, replica.server.port]);
+    expect(expected.length).toBeGreaterThan(20);
+    expect(await contentsOf([cluster.at(1).respPort]), writer.seed).toEqual(expected);
+  });
 
   // A second copy could run after a later part or value, and undo it.
   it('copies what consumers have done, and the highest delivery count stays', async () => {

@@ -7,7 +7,7 @@ import type { Request } from '../../src/protocol/request.js';
 import { STATUS } from '../../src/protocol/status.js';
 import { OP_CLEAR, OP_DELETE, OP_GET, OP_INCR, OP_SET } from '../../src/protocol/wire.js';
 import { replayLine, seed } from '../support/seed.js';
-import { VARIANT, variants } from '../support/tier.js';
+import { nightlyAfterFirst } from '../support/sets.js';
 import { fetchMetrics } from './support/documents.js';
 import { type DecodedResponse, get, RawSocket, set } from './support/rawSocket.js';
 import { startServer, type TestServer } from './support/server.js';
@@ -101,7 +101,7 @@ class Writer {
   }
 }
 
-describe.each(variants([3, 1]))('a node with %i arenas', (arenas) => {
+describe.each(nightlyAfterFirst([3, 1]))('a node with %i arenas', (arenas) => {
   let server: TestServer;
 
   beforeAll(async () => {
@@ -190,7 +190,7 @@ describe.each(variants([3, 1]))('a node with %i arenas', (arenas) => {
   });
 });
 
-test('a 9gb node uses three arenas and only touches the memory it needs', VARIANT, async () => {
+test('a 9gb node uses three arenas and only touches the memory it needs @nightly', async () => {
   const flags = ['--memory', '9gb', '--threads', '1', '--max-value', '16mb'];
   const server = await startServer({ flags });
   const cache = connect(server.url, LONG_TIMEOUT);

@@ -8,7 +8,6 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vites
 import { packageFile } from '../../src/base/packageRoot.js';
 import { connect } from '../../src/client/index.js';
 import { tempDir } from '../support/tempDir.js';
-import { VARIANT } from '../support/tier.js';
 import { makeAuthority, makeCertificate, writeCertificate } from './support/certificates.js';
 import { type CliResult, orlop } from './support/cli.js';
 import { keyOf, SecretFolder, usersFile } from './support/security.js';
@@ -136,7 +135,7 @@ describe('orlop bench', () => {
   );
 });
 
-it('npm run bench reports the core, a node, HTTP and a cluster', VARIANT, async () => {
+it('npm run bench reports the core, a node, HTTP and a cluster @nightly', async () => {
   const out = tempDir();
   const args = [packageFile('dist', 'bench', 'main.js'), 'overview', '--seconds', '0.3'];
   const options = { env: plainEnvironment() };

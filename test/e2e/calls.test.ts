@@ -10,12 +10,12 @@ import {
 import type { Request } from '../../src/protocol/request.js';
 import { NAMESPACE_STRONG, OP_INCR } from '../../src/protocol/wire.js';
 import { callRequest, outcomeOf, sendCall } from '../support/calls.js';
-import { byTier } from '../support/tier.js';
+import { bySet } from '../support/sets.js';
 import { testValueProperties } from '../support/values.js';
 import { get, RawSocket } from './support/rawSocket.js';
 import { startServer, type TestServer } from './support/server.js';
 
-const ROUNDS = byTier({ ci: 20, nightly: 1000 });
+const ROUNDS = bySet({ ci: 20, nightly: 1000 });
 const DEPTH = 50;
 const THREADS = 3;
 

@@ -6,7 +6,6 @@ import { connect, type Socket } from 'node:net';
 import { afterEach, describe, expect, it } from 'vitest';
 import { seededRandom } from '../../src/base/random.js';
 import { OP_PING, OP_SET } from '../../src/protocol/wire.js';
-import { VARIANT } from '../support/tier.js';
 import { CanaryClient } from './support/canaryClient.js';
 import { fetchMetric } from './support/documents.js';
 import { SLOW_SUITE_LISTENERS } from './support/listeners.js';
@@ -231,7 +230,7 @@ describe.each(SLOW_SUITE_LISTENERS)('limits ($name)', ({ flags }) => {
     await socket.close();
   });
 
-  it('holds ten thousand idle connections', VARIANT, async () => {
+  it('holds ten thousand idle connections @nightly', async () => {
     const node = await start(['--max-connections', '12000'], { openFiles: 16_384 });
     const canary = await CanaryClient.start(node.url);
     const before = residentMiB(node);
@@ -253,8 +252,8 @@ describe.each(SLOW_SUITE_LISTENERS)('limits ($name)', ({ flags }) => {
 
 describe.concurrent('an HTTP connection', () => {
   it.each(SLOW_SUITE_LISTENERS)(
-    'is closed if the client never reads the response ($name)',
-    { ...VARIANT, timeout: 90_000 },
+    'is closed if the client never reads the response ($name) @nightly',
+    { timeout: 90_000 },
     async ({ flags }) => {
       const sizes = ['--memory', '192mb', '--max-value', '16mb'];
       const server = await startServer({ flags: [...flags, ...sizes] });

@@ -10,7 +10,7 @@ import { PeerLink } from '../../src/cluster/transport/peerLink.js';
 import { deriveClusterKey } from '../../src/config/keys.js';
 import { SUBPROTOCOL } from '../../src/protocol/wire.js';
 import { PEER_LINK_HEADER } from '../../src/security/remoteEndpoint.js';
-import { variants } from '../support/tier.js';
+import { nightlyAfterFirst } from '../support/sets.js';
 import { LISTENER_NAMES } from './support/listeners.js';
 import { RawSocket } from './support/rawSocket.js';
 import { startServer, type TestServer } from './support/server.js';
@@ -86,7 +86,7 @@ it('a peer is accepted beyond max-connections', async () => {
   expect((await (await RawSocket.open(server.url)).closed).code).toBe(1013);
 });
 
-describe.each(variants(LISTENER_NAMES))('the %s listener', (listener) => {
+describe.each(nightlyAfterFirst(LISTENER_NAMES))('the %s listener', (listener) => {
   it('keeps descriptors from the clients of all ports', async () => {
     const server = await start(listener, []);
     const clients = await fillWithClients(server);

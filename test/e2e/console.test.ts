@@ -10,7 +10,6 @@ import { connect } from '../../src/client/index.js';
 import { HTTP_ROUTES } from '../../src/protocol/http/httpRoutes.js';
 import { hashPassword } from '../../src/security/credentialHashing.js';
 import type { Browser } from '../../tools/playwright.js';
-import { VARIANT } from '../support/tier.js';
 import { waitFor } from '../support/waitFor.js';
 import { ConsoleTab, launchChromium, WAIT } from './support/consoleBrowser.js';
 import { freePorts } from './support/ports.js';
@@ -373,59 +372,50 @@ it('shows the API reference', async () => {
   await expect.poll(() => tab.page.locator('details').count(), WAIT).toBe(1);
 });
 
-it(
-  'keeps a decommissioned node out, and counts each key once while data moves',
-  VARIANT,
-  async () => {
-    const state = async (server = first()) =>
-      JSON.parse((await request(server, keyOf('ada'), '/cache/cluster/status')).text);
-    await tab.goTo('cluster');
-    const address = { 'Gossip address': `localhost:${cluster.ports[2]}` };
-    await tab.act('Add node', address);
-    await tab.see('node-3 is a member already', tab.region('Messages'));
-    const row = tab.page.getByRole('row', { name: /node-3 127/ });
-    await tab.act('Decommission node-3');
-    const roles = new Set<string>();
-    while (cluster.at(2).process.exitCode === null) {
-      roles.add((await state()).nodes[2].role);
-      await wait(100);
-    }
-    expect(roles).toContain('none');
-    expect(roles).not.toContain('joining');
+it('keeps a decommissioned node out, and counts keys once while data moves @nightly', async () => {
+  const state = async (server = first()) =>
+    JSON.parse((await request(server, keyOf('ada'), '/cache/cluster/status')).text);
+  await tab.goTo('cluster');
+  const address = { 'Gossip address': `localhost:${cluster.ports[2]}` };
+  await tab.act('Add node', address);
+  await tab.see('node-3 is a member already', tab.region('Messages'));
+  const row = tab.page.getByRole('row', { name: /node-3 127/ });
+  await tab.act('Decommission node-3');
+  const roles = new Set<string>();
+  while (cluster.at(2).process.exitCode === null) {
+    roles.add((await state()).nodes[2].role);
+    await wait(100);
+  }
+  expect(roles).toContain('none');
+  expect(roles).not.toContain('joining');
 
-    const restarted = await cluster.launch(2);
-    await tab.see('alive', row);
-    await tab.see('no member', row);
-    expect((await state(restarted)).health.issues).toContainEqual(
-      expect.stringContaining('was decommissioned'),
-    );
-    // With two nodes, each has every key, and a weight of 0 would leave one copy.
-    await tab.button('Set the weight of node-2').click();
-    await tab.submit({ Weight: '0' });
-    await tab.see('leaves only one copy of each key', tab.page.getByRole('dialog'));
-    await tab.button('Cancel').click();
-    expect((await state()).nodes.map(({ weight }: { weight: number }) => weight)).toEqual([
-      1, 1, 0,
-    ]);
+  const restarted = await cluster.launch(2);
+  await tab.see('alive', row);
+  await tab.see('no member', row);
+  expect((await state(restarted)).health.issues).toContainEqual(
+    expect.stringContaining('was decommissioned'),
+  );
+  // With two nodes, each has every key, and a weight of 0 would leave one copy.
+  await tab.button('Set the weight of node-2').click();
+  await tab.submit({ Weight: '0' });
+  await tab.see('leaves only one copy of each key', tab.page.getByRole('dialog'));
+  await tab.button('Cancel').click();
+  expect((await state()).nodes.map(({ weight }: { weight: number }) => weight)).toEqual([1, 1, 0]);
 
-    await tab.act('Add node', address);
-    await expect.poll(async () => (await state()).nodes[2].role, WAIT).toBe('owner');
-    await expect.poll(async () => (await state()).health.overall, WAIT).toBe('healthy');
-    // For a minute, the first two still have all keys, which are the products and about 200 others.
-    expect((await state()).distinct_keys / (KEY_COUNT + 200)).toBeCloseTo(1, 1);
-    await tab.goTo('overview');
-    await tab.see(/^Keys4(\.\d+)?K[\d.]+K with copies$/, tab.region('Summary'));
-    await tab.see(
-      /^4,[0-2]\d\d$/,
-      tab.region('Databases').getByRole('row', { name: /^Database 0/ }),
-    );
-    // The messages have outlasted the page.
-    await tab.inspect('messages');
-    while (await tab.region('Messages').isVisible()) await tab.button('Dismiss').first().click();
-  },
-);
+  await tab.act('Add node', address);
+  await expect.poll(async () => (await state()).nodes[2].role, WAIT).toBe('owner');
+  await expect.poll(async () => (await state()).health.overall, WAIT).toBe('healthy');
+  // For a minute, the first two still have all keys, which are the products and about 200 others.
+  expect((await state()).distinct_keys / (KEY_COUNT + 200)).toBeCloseTo(1, 1);
+  await tab.goTo('overview');
+  await tab.see(/^Keys4(\.\d+)?K[\d.]+K with copies$/, tab.region('Summary'));
+  await tab.see(/^4,[0-2]\d\d$/, tab.region('Databases').getByRole('row', { name: /^Database 0/ }));
+  // The messages have outlasted the page.
+  await tab.inspect('messages');
+  while (await tab.region('Messages').isVisible()) await tab.button('Dismiss').first().click();
+});
 
-it('shows a killed node as dead, and as disconnected in its own console', VARIANT, async () => {
+it('shows a killed node as dead, and as disconnected in its own console @nightly', async () => {
   await tab.goTo('overview');
   const victim = cluster.at(2);
   const own = await logInWithKey(victim, 'ada');
@@ -458,7 +448,7 @@ it('shows a killed node as dead, and as disconnected in its own console', VARIAN
   await tab.page.keyboard.press('Escape');
 });
 
-it('adds a node, and shows the migration', VARIANT, async () => {
+it('adds a node, and shows the migration @nightly', async () => {
   const [port = 0] = await freePorts(1);
   // At this rate, the migration lasts until the test raises it.
   await cluster.launch(3, [], ['--gossip-port', `${port}`, '--rebalance-rate', '64kb']);
@@ -473,7 +463,7 @@ it('adds a node, and shows the migration', VARIANT, async () => {
   await tab.region('Health').waitFor({ state: 'detached' });
 });
 
-it('sets a weight, resets it, and decommissions a node', VARIANT, async () => {
+it('sets a weight, resets it, and decommissions a node @nightly', async () => {
   const expectWeight = async (weight: number): Promise<void> => {
     const state = async (): Promise<unknown> => {
       const { nodes } = JSON.parse(await admin('/cache/cluster/status'));

@@ -7,7 +7,6 @@ import { connect } from '../../src/client/index.js';
 import { planMemory } from '../../src/config/processBudget.js';
 import { SOCKET_PATH, SUBPROTOCOL } from '../../src/protocol/wire.js';
 import { RespClient } from '../support/respClient.js';
-import { VARIANT } from '../support/tier.js';
 import { fetchNodes } from './support/cluster.js';
 import { hasMountNamespaces, withMemoryLimit } from './support/mountNamespace.js';
 import { freePorts } from './support/ports.js';
@@ -33,8 +32,7 @@ test.runIf(hasMountNamespaces).each([
   { valueBytes: 2000, writes: 150_000 },
   { valueBytes: 50, writes: 600_000 },
 ])(
-  'while a peer misses $writes values of $valueBytes bytes',
-  VARIANT,
+  'while a peer misses $writes values of $valueBytes bytes @nightly',
   async ({ valueBytes, writes }) => {
     const ports = await freePorts(3);
     const join = ports.map((port) => `127.0.0.1:${port}`).join();

@@ -4,7 +4,6 @@ import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { packageFile, packageRoot } from '../../src/base/packageRoot.js';
 import { tempDir } from '../support/tempDir.js';
-import { VARIANT } from '../support/tier.js';
 import { commandsOf, type PageCommand, patternOf } from './support/pageCommands.js';
 import { hasNamespaces, runPage } from './support/pageShell.js';
 
@@ -62,7 +61,7 @@ describe('the documented commands', () => {
     await runPage([setup, ...commands], folder);
   });
 
-  it.runIf(hasNamespaces)('of the tutorial run in an empty folder', VARIANT, async () => {
+  it.runIf(hasNamespaces)('of the tutorial run in an empty folder @nightly', async () => {
     const commands = tutorial.map(({ script, output }) => ({
       script: script.replace('/path/to/orlop', `'${packageRoot()}'`),
       output,

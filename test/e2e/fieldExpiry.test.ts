@@ -10,8 +10,8 @@ import { STATUS } from '../../src/protocol/status.js';
 import { TYPE_EXPIRING_HASH } from '../../src/protocol/wire.js';
 import { openClient } from '../support/openClient.js';
 import type { RespClient } from '../support/respClient.js';
+import { nightlyAfterFirst } from '../support/sets.js';
 import { useTempDir } from '../support/tempDir.js';
-import { VARIANT, variants } from '../support/tier.js';
 import { orlop } from './support/cli.js';
 import { SHARDED } from './support/cluster.js';
 import { fetchJson } from './support/documents.js';
@@ -84,7 +84,7 @@ it('removes unread fields, also after a crash, and shows the others to every cli
   await expect(native.get('h')).rejects.toThrow(WrongTypeError);
 });
 
-it('removes the fields of hashes that are on the disk tier after a restart', VARIANT, async () => {
+it('removes the fields of hashes that are on the disk tier after a restart @nightly', async () => {
   const flags = ['--memory', '16mb', '--max-value', '64kb'];
   flags.push('--data-dir', temp.dataDir, '--tier', 'ssd:256mb');
   const [stopped, before] = await start(...flags);
@@ -102,7 +102,7 @@ it('removes the fields of hashes that are on the disk tier after a restart', VAR
   expect(await redis.call('HPEXPIRETIME', onDisk, 'FIELDS', 1, 'a')).toEqual([FAR_MS]);
 });
 
-const QUOTAS = variants(['0=4mb', '0=4mb:noeviction']);
+const QUOTAS = nightlyAfterFirst(['0=4mb', '0=4mb:noeviction']);
 
 it.each(QUOTAS)('removes fields on all copies, also on one that was away, %s', async (quota) => {
   const flags = [...RESP, ...SHARDED, '--quota', quota, '--data-dir'];

@@ -4,7 +4,7 @@ import { connect } from 'node:net';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { connect as connectClient } from '../../src/client/index.js';
 import { ENCODING_MSGPACK, OP_SET } from '../../src/protocol/wire.js';
-import { variants } from '../support/tier.js';
+import { nightlyAfterFirst } from '../support/sets.js';
 import { LISTENERS, SLOW_SUITE_LISTENERS } from './support/listeners.js';
 import { get, RawSocket } from './support/rawSocket.js';
 import { startServer, type TestServer } from './support/server.js';
@@ -333,7 +333,7 @@ describe.each(SLOW_SUITE_LISTENERS)('HTTP ($name)', ({ flags }) => {
   });
 });
 
-describe.each(variants(LISTENERS))('browser requests ($name)', ({ flags }) => {
+describe.each(nightlyAfterFirst(LISTENERS))('browser requests ($name)', ({ flags }) => {
   let server: TestServer;
   beforeAll(async () => {
     server = await startServer({ flags: [...flags] });
@@ -380,7 +380,7 @@ describe.each(variants(LISTENERS))('browser requests ($name)', ({ flags }) => {
   });
 });
 
-describe.each(variants(LISTENERS))('HTTP with a token ($name)', ({ flags }) => {
+describe.each(nightlyAfterFirst(LISTENERS))('HTTP with a token ($name)', ({ flags }) => {
   let server: TestServer;
   beforeAll(async () => {
     const environment = { ORLOP_AUTH_TOKEN: 'open-sesame' };
@@ -455,7 +455,7 @@ describe.each(SLOW_SUITE_LISTENERS)('mixed responses ($name)', ({ flags }) => {
   });
 });
 
-it.each(variants(LISTENERS))(
+it.each(nightlyAfterFirst(LISTENERS))(
   'serves HTTP/1.0, and has the idle timeout ($name)',
   async ({ flags }) => {
     const server = await startTemporaryServer({ flags: [...flags, '--http-idle-timeout', '1s'] });

@@ -1,4 +1,4 @@
-/** The near cache against a real node. `nearCacheOracle.test.ts` has the cluster and faults. */
+/** The near cache against a real node. `nearCacheOracle.nightly.test.ts` adds faults. */
 import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import {
   type Client,

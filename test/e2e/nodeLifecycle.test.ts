@@ -3,7 +3,7 @@
 import { once } from 'node:events';
 import { connect } from 'node:net';
 import { describe, expect, it, test } from 'vitest';
-import { byTier, variants } from '../support/tier.js';
+import { bySet, nightlyAfterFirst } from '../support/sets.js';
 import { CanaryClient } from './support/canaryClient.js';
 import { CONFIGURATIONS, LISTENER_NAMES, LISTENERS } from './support/listeners.js';
 import { type CloseInfo, get, RawSocket, set } from './support/rawSocket.js';
@@ -24,9 +24,9 @@ function tryConnect(port: number): Promise<string> {
   });
 }
 
-const SIGNALS = byTier<NodeJS.Signals[]>({ ci: ['SIGTERM'], nightly: ['SIGTERM', 'SIGINT'] });
+const SIGNALS = bySet<NodeJS.Signals[]>({ ci: ['SIGTERM'], nightly: ['SIGTERM', 'SIGINT'] });
 
-describe.each(variants(CONFIGURATIONS))('shutdown ($name)', ({ flags }) => {
+describe.each(nightlyAfterFirst(CONFIGURATIONS))('shutdown ($name)', ({ flags }) => {
   it.each(SIGNALS)('sends clients a close reason on %s and exits with 0', async (signal) => {
     const server = await startServer({ flags: [...flags, ...LONG_DRAIN] });
     const sockets = await Promise.all(
@@ -57,7 +57,7 @@ describe.each(variants(CONFIGURATIONS))('shutdown ($name)', ({ flags }) => {
   });
 });
 
-describe.each(variants(LISTENERS))('draining ($name)', ({ flags }) => {
+describe.each(nightlyAfterFirst(LISTENERS))('draining ($name)', ({ flags }) => {
   it('finishes sending HTTP responses', async () => {
     const limits = ['--max-value', '16mb', '--memory', '256mb'];
     const server = await startServer({ flags: [...flags, ...limits] });
@@ -130,84 +130,79 @@ describe.each(variants(LISTENERS))('draining ($name)', ({ flags }) => {
   });
 });
 
-describe.each(variants([...LISTENER_NAMES.map((listener) => [listener, '1']), ['auto', '3']]))(
-  'a failed I/O thread (%s listener, %s arenas)',
-  (listener, arenas) => {
-    const waitForLog = async (
-      server: TestServer,
-      message: string,
-      count: number,
-    ): Promise<void> => {
-      const occurrences = (): number => server.output().split(message).length - 1;
-      await expect.poll(occurrences).toBe(count);
-    };
-    const FAILED = 'I/O thread failed; restarting it';
-    const READY = 'I/O thread ready';
-    const environment = { ORLOP_FAULT_INJECTION: '1' };
+describe.each(
+  nightlyAfterFirst([...LISTENER_NAMES.map((listener) => [listener, '1']), ['auto', '3']]),
+)('a failed I/O thread (%s listener, %s arenas)', (listener, arenas) => {
+  const waitForLog = async (server: TestServer, message: string, count: number): Promise<void> => {
+    const occurrences = (): number => server.output().split(message).length - 1;
+    await expect.poll(occurrences).toBe(count);
+  };
+  const FAILED = 'I/O thread failed; restarting it';
+  const READY = 'I/O thread ready';
+  const environment = { ORLOP_FAULT_INJECTION: '1' };
 
-    it('is replaced without affecting the other threads', async () => {
-      const threads = ['--listener', listener, '--threads', '2', '--log-level', 'debug'];
-      const flags = [...threads, '--arenas', arenas, '--memory', '192mb'];
-      const server = await startServer({ flags, environment });
-      const writer = await RawSocket.connect(server.url);
-      for (let id = 0; id < 1000; id++) writer.send(set(id, `kept:${id}`, `${id}`));
-      await writer.take(1000);
-      for (let round = 1; round <= byTier({ ci: 3, nightly: 10 }); round++) {
-        const sockets = await Promise.all(
-          Array.from({ length: 8 }, () => RawSocket.connect(server.url)),
-        );
-        const ends: CloseInfo[] = [];
-        for (const socket of sockets) void socket.closed.then((end) => ends.push(end));
-        for (const socket of sockets)
-          for (let id = 0; id < 50; id++) socket.send(get(id, `kept:${id}`));
-        process.kill(server.pid, 'SIGUSR2');
-        await waitForLog(server, FAILED, round);
-        await waitForLog(server, READY, 2 + round);
-        const end = { code: 1011, reason: 'some requests got no response; reconnect' };
-        // The log line may arrive before the close events.
-        await expect.poll(() => ends).toEqual([end, end, end, end]);
-        const survivors = sockets.filter(({ socket }) => socket.readyState === 1);
-        for (const socket of survivors) {
-          expect((await socket.take(50)).every(({ status }) => status === 0)).toBe(true);
-          await socket.close().catch(() => {});
-        }
-      }
-      const reader = await Promise.all([
-        RawSocket.connect(server.url),
-        RawSocket.connect(server.url),
-      ]);
-      for (const socket of reader) {
-        for (let id = 0; id < 1000; id++) socket.send(get(id, `kept:${id}`));
-        const responses = await socket.take(1000);
-        expect(responses.every(({ id, body }) => Buffer.from(body).toString() === `${id}`)).toBe(
-          true,
-        );
-        await socket.close();
-      }
-      writer.socket.terminate();
-      await writer.closed;
-      const metrics = async () => (await fetch(`${server.httpUrl}/metrics`)).text();
-      await expect.poll(metrics).toMatch(/^orlop_connections 0$/m);
-      expect(await server.stop()).toEqual({ code: 0, signal: null });
-    });
-
-    it('is replaced even if it is the only one', async () => {
-      const flags = ['--listener', listener, '--threads', '1', '--arenas', arenas];
-      const server = await startServer({ flags: [...flags, '--log-level', 'debug'], environment });
+  it('is replaced without affecting the other threads', async () => {
+    const threads = ['--listener', listener, '--threads', '2', '--log-level', 'debug'];
+    const flags = [...threads, '--arenas', arenas, '--memory', '192mb'];
+    const server = await startServer({ flags, environment });
+    const writer = await RawSocket.connect(server.url);
+    for (let id = 0; id < 1000; id++) writer.send(set(id, `kept:${id}`, `${id}`));
+    await writer.take(1000);
+    for (let round = 1; round <= bySet({ ci: 3, nightly: 10 }); round++) {
+      const sockets = await Promise.all(
+        Array.from({ length: 8 }, () => RawSocket.connect(server.url)),
+      );
+      const ends: CloseInfo[] = [];
+      for (const socket of sockets) void socket.closed.then((end) => ends.push(end));
+      for (const socket of sockets)
+        for (let id = 0; id < 50; id++) socket.send(get(id, `kept:${id}`));
       process.kill(server.pid, 'SIGUSR2');
-      await waitForLog(server, FAILED, 1);
-      await waitForLog(server, READY, 2);
-      const canary = await CanaryClient.start(server.url);
-      await pause(200);
-      await canary.stop();
-      expect((await fetch(`${server.httpUrl}/readyz`)).status).toBe(200);
-      expect(await server.stop()).toEqual({ code: 0, signal: null });
-    });
-  },
-);
+      await waitForLog(server, FAILED, round);
+      await waitForLog(server, READY, 2 + round);
+      const end = { code: 1011, reason: 'some requests got no response; reconnect' };
+      // The log line may arrive before the close events.
+      await expect.poll(() => ends).toEqual([end, end, end, end]);
+      const survivors = sockets.filter(({ socket }) => socket.readyState === 1);
+      for (const socket of survivors) {
+        expect((await socket.take(50)).every(({ status }) => status === 0)).toBe(true);
+        await socket.close().catch(() => {});
+      }
+    }
+    const reader = await Promise.all([
+      RawSocket.connect(server.url),
+      RawSocket.connect(server.url),
+    ]);
+    for (const socket of reader) {
+      for (let id = 0; id < 1000; id++) socket.send(get(id, `kept:${id}`));
+      const responses = await socket.take(1000);
+      expect(responses.every(({ id, body }) => Buffer.from(body).toString() === `${id}`)).toBe(
+        true,
+      );
+      await socket.close();
+    }
+    writer.socket.terminate();
+    await writer.closed;
+    const metrics = async () => (await fetch(`${server.httpUrl}/metrics`)).text();
+    await expect.poll(metrics).toMatch(/^orlop_connections 0$/m);
+    expect(await server.stop()).toEqual({ code: 0, signal: null });
+  });
+
+  it('is replaced even if it is the only one', async () => {
+    const flags = ['--listener', listener, '--threads', '1', '--arenas', arenas];
+    const server = await startServer({ flags: [...flags, '--log-level', 'debug'], environment });
+    process.kill(server.pid, 'SIGUSR2');
+    await waitForLog(server, FAILED, 1);
+    await waitForLog(server, READY, 2);
+    const canary = await CanaryClient.start(server.url);
+    await pause(200);
+    await canary.stop();
+    expect((await fetch(`${server.httpUrl}/readyz`)).status).toBe(200);
+    expect(await server.stop()).toEqual({ code: 0, signal: null });
+  });
+});
 
 describe('a failed main thread', () => {
-  it.each(variants(LISTENER_NAMES))(
+  it.each(nightlyAfterFirst(LISTENER_NAMES))(
     'closes connections and exits with an error code (%s)',
     async (name) => {
       const flags = ['--listener', name, '--threads', '0'];
@@ -254,7 +249,7 @@ describe('a cluster node', () => {
 });
 
 describe('a port in use', () => {
-  it.each(variants(LISTENERS))('is named in the error ($name)', async ({ flags }) => {
+  it.each(nightlyAfterFirst(LISTENERS))('is named in the error ($name)', async ({ flags }) => {
     const first = await startServer({ flags: [...flags] });
     const again = startServer({ flags: [...flags, '--port', String(first.port)] });
     await expect(again).rejects.toThrow(new RegExp(`cannot listen on 127.0.0.1:${first.port}`));

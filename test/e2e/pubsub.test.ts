@@ -4,7 +4,7 @@ import { type Client, type ClientOptions, connect } from '../../src/client/index
 import { STATUS } from '../../src/protocol/status.js';
 import { FLAG_PATTERN, OP_SUBSCRIBE } from '../../src/protocol/wire.js';
 import { plainValue, RespClient } from '../support/respClient.js';
-import { byTier } from '../support/tier.js';
+import { bySet } from '../support/sets.js';
 import { waitFor } from '../support/waitFor.js';
 import { orlop } from './support/cli.js';
 import { RawSocket } from './support/rawSocket.js';
@@ -73,7 +73,7 @@ async function listen(client: Client, name: string) {
 }
 
 const BOB = { token: keyOf('bob') };
-const NUMBERS = Array.from({ length: byTier({ ci: 200, nightly: 2000 }) }, (_, n) => ({ n }));
+const NUMBERS = Array.from({ length: bySet({ ci: 200, nightly: 2000 }) }, (_, n) => ({ n }));
 
 it('disconnects a subscriber that does not read, and limits subscriptions', async () => {
   const slow = await RawSocket.connect(server.url, BOB.token);

@@ -7,14 +7,14 @@ import {
   type RespClient,
   type RespCommand,
 } from '../support/respClient.js';
-import { byTier } from '../support/tier.js';
+import { bySet } from '../support/sets.js';
 import { startServer, type TestServer } from './support/server.js';
 import { startTemporaryServer } from './support/temporaryServer.js';
 
 const OK = '+OK\r\n';
 const QUEUED = '+QUEUED\r\n';
 const LARGE = 'x'.repeat(256 * 1024);
-const PIPELINE_ROUNDS = byTier({ ci: 900, nightly: 20_000 });
+const PIPELINE_ROUNDS = bySet({ ci: 900, nightly: 20_000 });
 let server: TestServer;
 
 beforeAll(async () => {

@@ -8,7 +8,7 @@ import { PackedValue } from '../../src/protocol/value.js';
 import { TYPE_TAGGED } from '../../src/protocol/wire.js';
 import { RespClient } from '../support/respClient.js';
 import { effort, seed } from '../support/seed.js';
-import { byTier, VARIANT } from '../support/tier.js';
+import { bySet } from '../support/sets.js';
 import { waitFor } from '../support/waitFor.js';
 import { ADAPTERS } from './conformance/adapters.js';
 import { portOf } from './conformance/secureCluster.js';
@@ -27,7 +27,7 @@ let client: Client;
 let other: Client;
 
 beforeAll(async () => {
-  const memory = byTier({ ci: '64mb', nightly: '384mb' });
+  const memory = bySet({ ci: '64mb', nightly: '384mb' });
   const ports = ['--resp-port', '0', ...SHARDED, ...RPC_PORT_FLAGS];
   cluster = await TestCluster.start([
     ...NO_FAULTS,
@@ -250,7 +250,7 @@ describe('getOrSet', () => {
 
   it('serves no invalidated value while several clients load and invalidate', async () => {
     await using third = connect(cluster.at(2).url, OPTIONS);
-    const calls = effort * byTier({ ci: 40, nightly: 2000 });
+    const calls = effort * bySet({ ci: 40, nightly: 2000 });
     const result = await runInvalidationWorkload([client, other, third], 'rows', seed, calls);
     expect(result.violations).toEqual([]);
     expect(Math.min(result.hits, result.loads)).toBeGreaterThan(calls / 4);
@@ -401,9 +401,9 @@ it('needs access to the keys of its tags', async () => {
   }
 });
 
-const KEYS = byTier({ ci: 5000, nightly: 1_000_000 });
+const KEYS = bySet({ ci: 5000, nightly: 1_000_000 });
 
-it(`invalidates ${KEYS} keys with one delete`, { ...VARIANT, timeout: 1_200_000 }, async () => {
+it(`invalidates ${KEYS} keys with one delete @nightly`, { timeout: 1_200_000 }, async () => {
   const batches = Array.from({ length: KEYS / 5000 }, (_, batch) => batch);
   const keysOf = (batch: number): string[] =>
     Array.from({ length: 5000 }, (_, n) => `m:${batch}:${n}`);

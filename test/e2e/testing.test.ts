@@ -1,4 +1,4 @@
-/** `orlop/testing`, used as an application's tests would. `npmTarball.test.ts` runs it in Jest. */
+/** `orlop/testing`, as applications use it. `npmTarball.nightly.test.ts` runs it in Jest. */
 import { afterAll, afterEach, expect, it, vi } from 'vitest';
 import { connect } from '../../src/client/index.js';
 import { startTestNode } from '../../src/testing/index.js';

@@ -11,8 +11,8 @@ import * as x509 from '@peculiar/x509';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { type Client, type ClientOptions, connect } from '../../src/client/index.js';
 import type { MembersDocument } from '../../src/protocol/http/clusterDocuments.js';
+import { bySet, nightlyAfterFirst } from '../support/sets.js';
 import { tempDir } from '../support/tempDir.js';
-import { byTier, VARIANT, variants } from '../support/tier.js';
 import {
   fetchTls,
   makeAuthority,
@@ -98,7 +98,7 @@ async function servedSerials({ port }: TestServer): Promise<string[]> {
   return [...new Set(await Promise.all([1, 2, 3, 4].map(() => servedSerial(port))))];
 }
 
-describe.each(variants(LISTENER_NAMES))('the %s listener', (listener) => {
+describe.each(nightlyAfterFirst(LISTENER_NAMES))('the %s listener', (listener) => {
   const flags = [...serverFlags, '--listener', listener];
   let server: TestServer;
   beforeAll(async () => {
@@ -230,12 +230,12 @@ describe.each(variants(LISTENER_NAMES))('the %s listener', (listener) => {
 });
 
 const RELOAD_CASES = LISTENER_NAMES.flatMap((listener) =>
-  byTier({ ci: [1], nightly: [0, 2] }).map((threads) => {
+  bySet({ ci: [1], nightly: [0, 2] }).map((threads) => {
     return { listener, threads };
   }),
 );
 
-describe.each(variants(RELOAD_CASES))(
+describe.each(nightlyAfterFirst(RELOAD_CASES))(
   'a reload ($listener, $threads threads)',
   ({ listener, threads }) => {
     const name = `${listener}-${threads}`;
@@ -390,7 +390,7 @@ describe('a cluster of three', () => {
     }
   }
 
-  it('serves quorum writes and the CLI, and a client verifies each node', VARIANT, async () => {
+  it('serves quorum writes and the CLI, and a client verifies each node @nightly', async () => {
     const launch = await launcher('tls');
     const misnamed = await makeCertificate({ issuer: authority, hosts: ['localhost'] });
     const lastFlags = writeCertificate(folder, 'last', await issue());
@@ -436,7 +436,7 @@ describe('a cluster of three', () => {
     await expect.poll(() => outcomes.get(`${last}/v1`)).toContain('altnames');
   });
 
-  it('switches to TLS by a rolling restart', VARIANT, async () => {
+  it('switches to TLS by a rolling restart @nightly', async () => {
     const launch = await launcher('rolling');
     const nodes = await Promise.all([0, 1, 2].map((n) => launch(n, [])));
     await waitForLinks(nodes);

@@ -10,7 +10,7 @@ import { STATUS } from '../../src/protocol/status.js';
 import { CLOSE_GOING_AWAY, OP_CLEAR, SUBPROTOCOL } from '../../src/protocol/wire.js';
 import { hashApiKey } from '../../src/security/credentialHashing.js';
 import { PEER_LINK_HEADER } from '../../src/security/remoteEndpoint.js';
-import { variants } from '../support/tier.js';
+import { nightlyAfterFirst } from '../support/sets.js';
 import {
   type ClientTls,
   fetchTls,
@@ -75,7 +75,7 @@ roles:
 login-backoff: {failures: 3, max-delay: 1h}
 `;
 
-describe.each(variants(LISTENER_NAMES))('the %s listener', (listener) => {
+describe.each(nightlyAfterFirst(LISTENER_NAMES))('the %s listener', (listener) => {
   const users = {
     root: ['admin'],
     slow: ['writer'],
@@ -317,7 +317,7 @@ it('a broken file stops the start', async () => {
   ]);
 });
 
-it.each(variants(LISTENER_NAMES))(
+it.each(nightlyAfterFirst(LISTENER_NAMES))(
   'a client certificate names a user, and can be required: %s',
   async (listener) => {
     const issuer = await makeAuthority();

@@ -17,8 +17,8 @@ import {
   OP_UNWATCH,
   OP_WATCH,
 } from '../../src/protocol/wire.js';
+import { bySet } from '../support/sets.js';
 import { upTo } from '../support/stores.js';
-import { byTier } from '../support/tier.js';
 import { orlop } from './support/cli.js';
 import { PortForwarder } from './support/portForwarder.js';
 import { type DecodedResponse, RawSocket } from './support/rawSocket.js';
@@ -26,7 +26,7 @@ import { keyOf, SecretFolder, untilLogged, usersFile } from './support/security.
 import { startServer, type TestServer } from './support/server.js';
 import { TestCluster } from './support/testCluster.js';
 
-const COUNT = byTier({ ci: 1000, nightly: 50_000 });
+const COUNT = bySet({ ci: 1000, nightly: 50_000 });
 const BOB = { token: keyOf('bob') };
 const folder = new SecretFolder();
 const cleanups: (() => unknown)[] = [];

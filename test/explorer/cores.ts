@@ -2,11 +2,11 @@
 import { readFileSync } from 'node:fs';
 import { packageFile } from '../../src/base/packageRoot.js';
 import type { CoreBuild } from '../../src/store/wasm.js';
-import { byTier } from '../support/tier.js';
+import { bySet } from '../support/sets.js';
 import { instrument } from './instrument.js';
 
 /** CI runs too few schedules to repay the minute that optimizing takes. */
-const OPTIMIZE_LEVEL = byTier({ ci: 0, nightly: 1 });
+const OPTIMIZE_LEVEL = bySet({ ci: 0, nightly: 1 });
 
 const modules = new Map<CoreBuild, WebAssembly.Module>();
 

@@ -7,7 +7,7 @@
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { seededRandom } from '../../src/base/random.js';
 import { effort, seed } from '../support/seed.js';
-import { byTier, VARIANT, variants } from '../support/tier.js';
+import { bySet, nightlyAfterFirst } from '../support/sets.js';
 import { STATUS } from '../support/wire.js';
 import { instrumentedCore } from './cores.js';
 import { Explorer, Failure } from './explorer.js';
@@ -23,9 +23,11 @@ const BOUND_DEFAULT = 2;
 const SHARE_MAX = 3;
 
 const { BUILD, BOUND, COUNT, SCENARIO, SCHEDULE } = process.env;
-const bound = Number(BOUND ?? byTier({ ci: 1, nightly: BOUND_DEFAULT }));
-const count = Number(COUNT ?? Math.ceil(byTier({ ci: 6, nightly: 102 }) * effort));
-const builds = variants(['debug', 'release']).filter((build) => (BUILD ?? build) === build);
+const bound = Number(BOUND ?? bySet({ ci: 1, nightly: BOUND_DEFAULT }));
+const count = Number(COUNT ?? Math.ceil(bySet({ ci: 6, nightly: 102 }) * effort));
+const builds = nightlyAfterFirst(['debug', 'release']).filter(
+  (build) => (BUILD ?? build) === build,
+);
 const scenarios = SCENARIOS.filter(({ name }) => name.includes(SCENARIO ?? ''));
 
 /**
@@ -41,7 +43,7 @@ function boundOf(scenario: Scenario): number {
 
 /** CI runs every scenario on the debug build, and enumerates a seed-dependent part of them. */
 function scenariosOf(build: string): Scenario[] {
-  const share = byTier({ ci: SHARE_MAX, nightly: 1 });
+  const share = bySet({ ci: SHARE_MAX, nightly: 1 });
   if (build === 'debug' || (SCENARIO ?? BUILD ?? BOUND) !== undefined) return scenarios;
   return scenarios.filter((_, index) => (index + seed) % share === 0);
 }
@@ -104,7 +106,7 @@ const HOT_KEYS = ['a', 'b', 'c', 'd'];
 const ACCESSES_BETWEEN_READS = 200;
 
 // As a scenario, this would have too many schedules.
-test('lru keeps the keys that another lane reads during an eviction', VARIANT, () => {
+test('lru keeps the keys that another lane reads during an eviction @nightly', () => {
   const options = { memoryBytes: 310_000, policy: 'lru', lanes: 2 } as const;
   const world = new World(instrumentedCore('release'), options);
   const fixture = new Fixture(world);

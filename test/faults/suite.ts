@@ -70,3 +70,16 @@ export async function runSuite<S extends { readonly name: string }, R>(
   if (flags.json) process.stdout.write(`${JSON.stringify(results)}\n`);
   else if (summary !== undefined) print(summary(results));
 }
+
+/** Pairs each scenario with the title of its test: its name, which a mark may follow. */
+export function withTitles<S extends { readonly name: string }>(
+  scenarios: readonly S[],
+  titles: readonly string[],
+): [title: string, scenario: S][] {
+  if (titles.length > scenarios.length) throw new Error('a title names no scenario');
+  return scenarios.map((scenario) => {
+    const title = titles.find((one) => one.split(' ')[0] === scenario.name);
+    if (title === undefined) throw new Error(`add the scenario ${scenario.name} to the titles`);
+    return [title, scenario];
+  });
+}

@@ -3,10 +3,10 @@ import { describe, expect, test } from 'vitest';
 import { POLICIES } from '../../src/config/config.js';
 import { TINY_TREES } from '../support/collections.js';
 import { DRAWS_MAX, effort, replayLine, seed } from '../support/seed.js';
-import { byTier } from '../support/tier.js';
+import { bySet } from '../support/sets.js';
 import { CollectionRun, DATABASE, type RunOptions } from './support/collectionRun.js';
 
-const STEPS = Math.ceil(byTier({ quick: 1000, nightly: 30_000 }) * effort);
+const STEPS = Math.ceil(bySet({ quick: 1000, nightly: 30_000 }) * effort);
 const TINY = { treeShape: TINY_TREES };
 
 function play(options: Omit<RunOptions, 'steps'>, steps = STEPS, draw = 0): CollectionRun {

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { seed } from '../support/seed.js';
-import { byTier } from '../support/tier.js';
+import { bySet } from '../support/sets.js';
 import { runDeaths } from './support/deaths.js';
 
 const CASES = [
@@ -9,12 +9,12 @@ const CASES = [
   { build: 'release', publish: false },
 ] as const;
 
-// test/stress/coreDeaths.test.ts covers the last case in CI.
-describe.each(CASES.slice(0, byTier({ quick: 2, nightly: 3 })))(
+// test/stress/coreDeaths.nightly.test.ts covers the last case in CI.
+describe.each(CASES.slice(0, bySet({ quick: 2, nightly: 3 })))(
   'threads that die ($build, feed: $publish, arenas: $arenas)',
   (options) => {
     test('leave nothing locked, and their memory is reclaimed', async () => {
-      const kills = byTier({ quick: 2, nightly: options.publish ? 4 : 8 });
+      const kills = bySet({ quick: 2, nightly: options.publish ? 4 : 8 });
       const reports = await runDeaths({ ...options, kills, seed });
       expect(reports).toHaveLength(3);
     });

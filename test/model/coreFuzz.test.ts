@@ -1,9 +1,9 @@
 import { describe, expect, test } from 'vitest';
 import { seed } from '../support/seed.js';
-import { byTier } from '../support/tier.js';
+import { bySet } from '../support/sets.js';
 import { fuzz } from './support/fuzz.js';
 
-const SPAN_MS = byTier({ quick: 0, nightly: 3000 });
+const SPAN_MS = bySet({ quick: 0, nightly: 3000 });
 const FRAMES_MIN = 3000;
 
 describe.each(['debug', 'release'] as const)('fuzzed frames (%s)', (build) => {

@@ -7,7 +7,7 @@ import { shrinkStep } from '../../src/store/sweeper.js';
 import type { CoreBuild } from '../../src/store/wasm.js';
 import { MIB, Rig, START_MS } from '../support/rig.js';
 import { checkProperty } from '../support/seed.js';
-import { byTier } from '../support/tier.js';
+import { bySet } from '../support/sets.js';
 import { bytesOf, FLAG, OP, type Request, STATUS } from '../support/wire.js';
 import { Disk } from './support/disk.js';
 import { Oracle } from './support/oracle.js';
@@ -296,7 +296,7 @@ const runs = (options: Partial<StoreOptions>, churns: boolean, after: (run: Run)
     after(run);
   });
 
-const BUILDS = byTier<readonly CoreBuild[]>({ quick: ['release'], nightly: ['debug', 'release'] });
+const BUILDS = bySet<readonly CoreBuild[]>({ quick: ['release'], nightly: ['debug', 'release'] });
 
 describe.each(BUILDS)('the core against a Map model (%s)', (build) => {
   const seen = { found: 0, lost: 0, blocked: 0, promoted: 0 };
@@ -360,7 +360,7 @@ describe.each(BUILDS)('the core against a Map model (%s)', (build) => {
         { policy, maxItems: undefined },
         { policy, maxItems: 40 },
       ];
-      return byTier({ quick: both.filter((_, at) => at === n % 2), nightly: both });
+      return bySet({ quick: both.filter((_, at) => at === n % 2), nightly: both });
     }),
   )('matches the model in a tiny arena ($policy, maxItems $maxItems)', (bounds) => {
     const options = {

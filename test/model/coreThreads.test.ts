@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { seed } from '../support/seed.js';
-import { byTier } from '../support/tier.js';
+import { bySet } from '../support/sets.js';
 import {
   checkIncrements,
   checkNoStarvation,
@@ -16,8 +16,8 @@ const CASES = [
   { build: 'release', arenas: 3 },
   { build: 'release', arenas: 1 },
 ] as const;
-// test/stress/coreThreads.test.ts covers the last case in CI.
-const cases = CASES.slice(0, byTier({ quick: 2, nightly: 3 }));
+// test/stress/coreThreads.nightly.test.ts covers the last case in CI.
+const cases = CASES.slice(0, bySet({ quick: 2, nightly: 3 }));
 
 describe.each(cases)('threads on $arenas arenas ($build)', ({ build, arenas }) => {
   test('see untorn values, increasing versions and each write once', async () => {

@@ -7,7 +7,7 @@ import { POLICIES } from '../../src/config/config.js';
 import { createCache } from '../../src/embedded/index.js';
 import { repeatUntilTimeout } from '../support/interruptions.js';
 import { effort, replayLine, seed } from '../support/seed.js';
-import { byTier, variants } from '../support/tier.js';
+import { bySet, nightlyAfterFirst } from '../support/sets.js';
 import type {
   InterruptedThreadData,
   InterruptedThreadReport,
@@ -31,7 +31,7 @@ async function run(arenas: number): Promise<void> {
   const common = {
     handle: cache.handle(),
     counterHandle: counters.handle(),
-    wanted: effort * byTier({ quick: 15, nightly: 300 }),
+    wanted: effort * bySet({ quick: 15, nightly: 300 }),
     clears: new Int32Array(new SharedArrayBuffer(8)),
   };
   const reports = await Promise.all([
@@ -47,7 +47,7 @@ async function run(arenas: number): Promise<void> {
   expect(cache.stats().items).toBeGreaterThan(0.7 * keys);
 }
 
-test.each(variants([1, 2]))(
+test.each(nightlyAfterFirst([1, 2]))(
   'interrupted calls on two threads agree with a model, with %i arenas',
   (arenas) =>
     run(arenas).catch((cause) => {
@@ -56,7 +56,7 @@ test.each(variants([1, 2]))(
 );
 
 /** The first chooses segments by their dead bytes, which makes it sensitive to half-empty ones. */
-const policies = variants([...new Set(['lru', ...POLICIES] as const)]);
+const policies = nightlyAfterFirst([...new Set(['lru', ...POLICIES] as const)]);
 
 test.each(policies)('interrupted evictions lose no memory under %s', (policy) => {
   const random = seededRandom(seed);
@@ -75,7 +75,7 @@ test.each(policies)('interrupted evictions lose no memory under %s', (policy) =>
     return new Set(cache.scan()).size;
   };
   const capacity = measureCapacity();
-  for (let round = 0; round < effort * byTier({ quick: 300, nightly: 1500 }); round++) {
+  for (let round = 0; round < effort * bySet({ quick: 300, nightly: 1500 }); round++) {
     work();
     repeatUntilTimeout(1, work);
   }

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { seededRandom } from '../../src/base/random.js';
 import { seed as SEED } from '../support/seed.js';
-import { byTier } from '../support/tier.js';
+import { bySet } from '../support/sets.js';
 import { MUTANTS } from './support/consensus/mutants.js';
 import { ConsensusWorld, type Mutant, Violation } from './support/consensus/world.js';
 
@@ -11,15 +11,15 @@ const RUNS = Number(process.env.RING_RUNS ?? 150);
 const STEPS = 1500;
 const HEALING_ROUNDS = 120;
 
-/** It takes hundreds of seeds to detect this mutant, so only the nightly tier tries. */
+/** It takes hundreds of seeds to detect this mutant, so only the nightly set tries. */
 const RARE_MUTANT = 'two proposers share a ballot';
-const mutants = byTier({
+const mutants = bySet({
   quick: Object.entries(MUTANTS).filter(([name]) => name !== RARE_MUTANT),
   nightly: Object.entries(MUTANTS),
 });
 
 /** For a mutant, the number of first seeds that are known not to detect it. */
-const SKIPPED_SEEDS = byTier<Record<string, number>>({
+const SKIPPED_SEEDS = bySet<Record<string, number>>({
   ci: {
     'a node keeps its instance id after losing its disk': 1000,
     'an acceptor accepts below its promise': 1000,

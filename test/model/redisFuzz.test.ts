@@ -2,13 +2,13 @@ import { setImmediate } from 'node:timers/promises';
 import { runInNewContext } from 'node:vm';
 import { expect, test } from 'vitest';
 import { replayLine, seed } from '../support/seed.js';
-import { byTier } from '../support/tier.js';
+import { bySet } from '../support/sets.js';
 import { Round, STORES, Totals } from './support/redisFuzz/round.js';
 
 const FILE = 'test/model/redisFuzz.test.ts';
-/** The length of a campaign; see `npm run test:fuzz`. */
+/** `FUZZ_MINUTES=10` turns the test into a campaign of that length. */
 const CAMPAIGN_MS = 60_000 * Number(process.env.FUZZ_MINUTES ?? 0);
-const ROUNDS_MIN = STORES.length * byTier({ quick: 1, nightly: 30 });
+const ROUNDS_MIN = STORES.length * bySet({ quick: 1, nightly: 30 });
 /** Replays need the same number in every tier. */
 const STEPS = 500;
 /** A round takes about a second. */

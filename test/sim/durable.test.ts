@@ -8,7 +8,7 @@ import { loadScriptEngine } from '../../src/redis/scripting/evalCommands.js';
 import { PEER } from '../../src/security/principal.js';
 import { callRequest } from '../support/calls.js';
 import { editCall } from '../support/collections.js';
-import { VARIANT, variants } from '../support/tier.js';
+import { nightlyAfterFirst } from '../support/sets.js';
 import { DEMOTION_MS, Fixture, ONE_QUEUE, QUEUE, QUEUE_KEY } from './durableFixture.js';
 import { freeWorlds } from './world.js';
 
@@ -24,7 +24,7 @@ describe('no request fails', () => {
     { strategy: 'primary-replica', size: 3 },
     { strategy: 'chain', size: 3 },
   ];
-  it.each(variants(setups))(
+  it.each(nightlyAfterFirst(setups))(
     'in a rolling restart of $size, $strategy',
     async ({ strategy, size }) => {
       const fixture = await Fixture.start(size, { ...ONE_QUEUE, strategy }, 2);
@@ -33,7 +33,7 @@ describe('no request fails', () => {
     },
   );
 
-  const strategies = variants(['multi-master', 'primary-replica', 'chain']);
+  const strategies = nightlyAfterFirst(['multi-master', 'primary-replica', 'chain']);
   it.each(strategies)('while one node grows to four and then leaves, %s', async (strategy) => {
     const fixture = await Fixture.start(1, { strategy });
     const { cluster, workload, world } = fixture;
@@ -63,23 +63,19 @@ describe('no request fails', () => {
     }
   });
 
-  it(
-    'while a rolling restart adds the quota, and the status names who lacks it',
-    VARIANT,
-    async () => {
-      const fixture = await Fixture.start(3, { quota: '2=4mb' });
-      const [a, b, c] = await fixture.roles();
-      for (const id of [a, b]) await fixture.restartUnderLoad(id, ONE_QUEUE);
-      await fixture.workload.work(2_000);
-      expect(fixture.cluster.node(a).healthIssues()).toEqual([
-        `${c} may evict keys of durable database 2: give it a noeviction quota`,
-      ]);
-      await fixture.restartUnderLoad(c, ONE_QUEUE);
-      await fixture.expectNoFailure();
-    },
-  );
+  it('while a rolling restart adds the quota, and status names who lacks it @nightly', async () => {
+    const fixture = await Fixture.start(3, { quota: '2=4mb' });
+    const [a, b, c] = await fixture.roles();
+    for (const id of [a, b]) await fixture.restartUnderLoad(id, ONE_QUEUE);
+    await fixture.workload.work(2_000);
+    expect(fixture.cluster.node(a).healthIssues()).toEqual([
+      `${c} may evict keys of durable database 2: give it a noeviction quota`,
+    ]);
+    await fixture.restartUnderLoad(c, ONE_QUEUE);
+    await fixture.expectNoFailure();
+  });
 
-  it('while ranges split', VARIANT, async () => {
+  it('while ranges split @nightly', async () => {
     const flags = { ...ONE_QUEUE, partitioner: 'range', 'unsharded-databases': undefined };
     const fixture = await Fixture.start(4, flags);
     const [via] = await fixture.roles();
@@ -452,7 +448,7 @@ describe('a database that becomes unsharded', () => {
     while (node.view.topology?.target.unsharding === undefined) world.run(1);
   }
 
-  it.each(variants(['multi-master', 'primary-replica', 'chain']))(
+  it.each(nightlyAfterFirst(['multi-master', 'primary-replica', 'chain']))(
     'refuses or keeps each racing write, %s',
     async (strategy) => {
       const fixture = await Fixture.start(3, { ...SHARDED, quota: undefined, strategy }, 2);

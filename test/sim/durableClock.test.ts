@@ -7,7 +7,7 @@ import { LEVEL_ONE, OP_SET } from '../../src/protocol/wire.js';
 import { QueueWorkload } from '../support/queue/queueWorkload.js';
 import type { Queue } from '../support/queue/transactions.js';
 import type { RespValue } from '../support/respClient.js';
-import { variants } from '../support/tier.js';
+import { nightlyAfterFirst } from '../support/sets.js';
 import { SimulatedQueueCluster } from './queueCluster.js';
 import { freeWorlds, World } from './world.js';
 
@@ -116,8 +116,8 @@ class Fixture {
 
 afterEach(() => freeWorlds());
 
-describe.each(variants([3, 2]))('among %i nodes', (size) => {
-  it.each(variants([2 * HOUR_MS, -2 * HOUR_MS, 2 * YEAR_MS]))(
+describe.each(nightlyAfterFirst([3, 2]))('among %i nodes', (size) => {
+  it.each(nightlyAfterFirst([2 * HOUR_MS, -2 * HOUR_MS, 2 * YEAR_MS]))(
     'a replica whose clock is off by %i ms keeps its keys, and delays no expiry',
     async (skewMs) => {
       const fixture = await Fixture.start(size);

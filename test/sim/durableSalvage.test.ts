@@ -1,7 +1,7 @@
 /** Durable databases whose latest writes are only in salvaged logs. */
 import { afterEach, beforeAll, expect, it } from 'vitest';
 import { loadScriptEngine } from '../../src/redis/scripting/evalCommands.js';
-import { VARIANT, variants } from '../support/tier.js';
+import { nightlyAfterFirst } from '../support/sets.js';
 import { DEMOTION_MS, Fixture, ONE_QUEUE, QUEUE, QUEUE_KEY } from './durableFixture.js';
 import { freeWorlds } from './world.js';
 
@@ -54,7 +54,7 @@ async function withStaleOwner(stale: number, largeKeys: readonly string[] = []) 
   return { fixture, cluster, owners, a, b, findLost };
 }
 
-it.each([0, ...variants([1, 2])])(
+it.each([0, ...nightlyAfterFirst([1, 2])])(
   'keeps each write that one of two salvaged logs has, if owner %i is stale',
   async (stale) => {
     const { cluster, a, b, findLost } = await withStaleOwner(stale);
@@ -65,7 +65,7 @@ it.each([0, ...variants([1, 2])])(
   },
 );
 
-it.each([2, ...variants([0])])(
+it.each([2, ...nightlyAfterFirst([0])])(
   'fills the only salvaged log in from an older copy, if owner %i is stale',
   async (stale) => {
     const { cluster, a, b, findLost } = await withStaleOwner(stale);
@@ -75,7 +75,7 @@ it.each([2, ...variants([0])])(
   },
 );
 
-it('merges again if the successor crashes after a part of the merge', VARIANT, async () => {
+it('merges again if the successor crashes after a part of the merge @nightly', async () => {
   const keys = Array.from({ length: 150 }, (_, n) => `large-${n}`);
   const { fixture, cluster, owners, a, b, findLost } = await withStaleOwner(0, keys);
   const [successor = ''] = owners;

@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest';
 import { STATUS } from '../../src/protocol/status.js';
 import { NAMESPACE_STRONG, OP_GET, OP_INCR, OP_SET } from '../../src/protocol/wire.js';
 import { loadScriptEngine } from '../../src/redis/scripting/evalCommands.js';
-import { variants } from '../support/tier.js';
+import { nightlyAfterFirst } from '../support/sets.js';
 import { Fleet } from './fleet.js';
 import { type LinkFault, LinkFaults } from './linksScenario.js';
 import { addressOf } from './memberNode.js';
@@ -19,12 +19,15 @@ const FAULTS: readonly LinkFault[] = [
   { protocol: 'UDP', extent: 'of all nodes', restart: 'SIGKILL' },
 ];
 
-test.each(variants(FAULTS))('writes go on after the loss of $protocol $extent', async (fault) => {
-  await loadScriptEngine();
-  const faults = new LinkFaults(new World(1), 3);
-  for (const id of faults.cluster.members) await faults.cluster.start(id);
-  await faults.run(fault);
-});
+test.each(nightlyAfterFirst(FAULTS))(
+  'writes go on after the loss of $protocol $extent',
+  async (fault) => {
+    await loadScriptEngine();
+    const faults = new LinkFaults(new World(1), 3);
+    for (const id of faults.cluster.members) await faults.cluster.start(id);
+    await faults.run(fault);
+  },
+);
 
 test.each(['multi-master', 'primary-replica'] as const)(
   'with one copy and %s, both ends of a broken link keep their keys, also after a restart',

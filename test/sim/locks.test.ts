@@ -9,7 +9,7 @@ import { DisconnectedError, TimeoutError } from '../../src/protocol/errors.js';
 import { lockRequest, unlockRequest } from '../../src/protocol/lock.js';
 import { delRequest, setRequest } from '../../src/protocol/requestBuilders.js';
 import { transactionRequest } from '../../src/protocol/transactionBuilder.js';
-import { byTier } from '../support/tier.js';
+import { bySet } from '../support/sets.js';
 import { Script } from './strongCases.js';
 import { strongFrame } from './strongCluster.js';
 
@@ -199,7 +199,7 @@ it('a renewal is proposed while other writes wait for room in the log', () => {
   expect(lastIndex()).toBe(before + 1);
 });
 
-const SEEDS = Array.from({ length: byTier({ ci: 3, nightly: 50 }) }, (_, n) => n + 1);
+const SEEDS = Array.from({ length: bySet({ ci: 3, nightly: 50 }) }, (_, n) => n + 1);
 
 it.each(SEEDS)('holders never overlap under faults, and tokens grow: seed %i', async (seed) => {
   const script = new Contention(seed, 'abc');

@@ -6,7 +6,6 @@ import type { Command } from '../support/queue/transactions.js';
 import { STRINGS } from '../support/replaced/clients.js';
 import { PAGE_BYTES } from '../support/replaced/deployment.js';
 import type { RespValue } from '../support/respClient.js';
-import { VARIANT } from '../support/tier.js';
 import { SimulatedDeployment } from './replacedScenario.js';
 import { freeWorlds } from './world.js';
 
@@ -69,7 +68,7 @@ it('a new node removes the values that lost writes of its partitions have replac
   expect(await read(far)).not.toContain('old');
 });
 
-it('a renewal after a takeover undoes no earlier delete of a durable key', VARIANT, async () => {
+it('a renewal after a takeover undoes no earlier delete of a durable key @nightly', async () => {
   const { deployment, near, far, stabilize, send, read, heal } = await startOutage(3, {
     quota: '0=256kb:noeviction',
   });

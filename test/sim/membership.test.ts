@@ -3,7 +3,7 @@
  */
 
 import { describe, expect, it } from 'vitest';
-import { byTier, VARIANT } from '../support/tier.js';
+import { bySet } from '../support/sets.js';
 import { addressOf } from './memberNode.js';
 import {
   GossipCluster,
@@ -15,9 +15,9 @@ import {
 import { testAllSeeds } from './seeds.js';
 
 const KILLS = 100;
-const SIZES = byTier({ ci: [3, 7], nightly: [3, 7, 100] });
-const HOURS = byTier({ ci: 2, nightly: 20 });
-const JOINS = byTier({ ci: [1], nightly: [1, 2, 3, 4, 5] });
+const SIZES = bySet({ ci: [3, 7], nightly: [3, 7, 100] });
+const HOURS = bySet({ ci: 2, nightly: 20 });
+const JOINS = bySet({ ci: [1], nightly: [1, 2, 3, 4, 5] });
 const HOUR_MS = 3_600_000;
 
 describe('a killed node', () => {
@@ -102,7 +102,7 @@ describe.each([2_000, 10_000, 300_000])('with a failure timeout of %i ms', (time
 });
 
 describe('a node that joins', () => {
-  it.each(JOINS)('is known to 100 others within 10 rounds (seed %i)', VARIANT, (seed) => {
+  it.each(JOINS)('is known to 100 others within 10 rounds (seed %i) @nightly', (seed) => {
     expect(measureJoinRounds(seed, 100)).toBeLessThan(10);
   });
 });

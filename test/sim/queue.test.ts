@@ -1,7 +1,6 @@
 /** Job queues in durable databases and in the cache, with clients beside every node. */
 import { describe } from 'vitest';
-import { VARIANT } from '../support/tier.js';
 import { testAllSeeds } from './seeds.js';
 
 describe('job queues under faults', () => testAllSeeds('queue'));
-describe('job queues on damaged and older data directories', VARIANT, () => testAllSeeds('damage'));
+describe('job queues on damaged and older data directories @nightly', () => testAllSeeds('damage'));

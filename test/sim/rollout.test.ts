@@ -13,18 +13,18 @@ import {
   OP_SET,
 } from '../../src/protocol/wire.js';
 import type { Strategy, Topology } from '../../src/topology/topology.js';
-import { byTier, variants } from '../support/tier.js';
+import { bySet, nightlyAfterFirst } from '../support/sets.js';
 import { Fleet, type FleetOptions, KEYS_PER_WRITE, STEP_MS } from './fleet.js';
 import { addressOf } from './memberNode.js';
 import { freeWorlds } from './world.js';
 
-const SEEDS = Array.from({ length: byTier({ ci: 1, nightly: 4 }) }, (_, n) => n + 1);
+const SEEDS = Array.from({ length: bySet({ ci: 1, nightly: 4 }) }, (_, n) => n + 1);
 
 afterEach(freeWorlds);
 
 describe.each(SEEDS)('with seed %i', (seed) => {
   it.each<FleetOptions>(
-    variants([
+    nightlyAfterFirst([
       { hasDataDir: false },
       { hasDataDir: true },
       { hasDataDir: false, strategy: 'primary-replica' },

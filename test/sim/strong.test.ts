@@ -1,10 +1,10 @@
 /** Raft and the strong keyspace in virtual time. */
 import { describe, it } from 'vitest';
-import { byTier } from '../support/tier.js';
+import { bySet } from '../support/sets.js';
 import { testAllSeeds } from './seeds.js';
 import { STRONG_CASES } from './strongCases.js';
 
-const SEEDS = Array.from({ length: byTier({ ci: 1, nightly: 20 }) }, (_, n) => n + 1);
+const SEEDS = Array.from({ length: bySet({ ci: 1, nightly: 20 }) }, (_, n) => n + 1);
 
 describe('Raft under a random schedule', () => testAllSeeds('raft'));
 

@@ -4,7 +4,7 @@ import { seededRandom } from '../../src/base/random.js';
 import type { Flags } from '../../src/config/layers.js';
 import { STATUS } from '../../src/protocol/status.js';
 import { OP_GET, OP_INCR, OP_SET } from '../../src/protocol/wire.js';
-import { byTier } from '../support/tier.js';
+import { bySet } from '../support/sets.js';
 import { Fleet } from './fleet.js';
 import { freeWorlds } from './world.js';
 
@@ -135,7 +135,7 @@ it('a single node goes on if the one that joins it crashes', () => {
   fleet.expectHealthy('ab');
 });
 
-const SEEDS = Array.from({ length: byTier({ quick: 2, ci: 4, nightly: 100 }) }, (_, n) => n + 1);
+const SEEDS = Array.from({ length: bySet({ quick: 2, ci: 4, nightly: 100 }) }, (_, n) => n + 1);
 
 it.each(SEEDS)('stops, crashes and cuts in any order lose no edit, with seed %i', (seed) => {
   const strategy = ['multi-master', 'primary-replica', 'multi-master', 'chain'][seed % 4] ?? '';

@@ -5,7 +5,7 @@ import { SLOW_SUITE_LISTENERS } from '../e2e/support/listeners.js';
 import { startServer, type TestServer } from '../e2e/support/server.js';
 import { testValueProperties } from '../support/values.js';
 
-// clientPackage.test.ts runs this file against the installed `@orlop/client`.
+// clientPackage.nightly.test.ts runs this file against the installed `@orlop/client`.
 const { connect }: typeof import('../../src/client/index.js') = await import(
   process.env.ORLOP_TEST_CLIENT ?? '../../src/client/index.js'
 );

@@ -1,4 +1,4 @@
-/** The cache sees a thread's exit through a private API, so `test:versions` runs this too. */
+/** The cache sees a thread's exit through a private API, so `testVersions` runs this too. */
 import { once } from 'node:events';
 import { Worker } from 'node:worker_threads';
 import { expect, it, onTestFinished } from 'vitest';

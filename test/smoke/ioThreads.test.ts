@@ -1,4 +1,4 @@
-/** `--threads` is in effect with the default listener. `test:versions` runs it on each Node. */
+/** `--threads` is in effect with the default listener. `testVersions` runs it on each Node. */
 import { expect, it } from 'vitest';
 import { HAS_NATIVE } from '../e2e/support/listeners.js';
 import { get, RawSocket, set } from '../e2e/support/rawSocket.js';

@@ -1,4 +1,4 @@
-/** gRPC and Thrift serve a call and shut down. `test:versions` runs it on each version of Node. */
+/** gRPC and Thrift serve a call and shut down. `testVersions` runs it on each version of Node. */
 import { once } from 'node:events';
 import { connect } from 'node:net';
 import { expect, it, onTestFinished } from 'vitest';

@@ -1,9 +1,9 @@
 import { describe, test } from 'vitest';
 import { POLICIES } from '../../src/config/config.js';
 import { checkFailures } from '../model/support/allocationFailures.js';
-import { byTier } from '../support/tier.js';
+import { bySet } from '../support/sets.js';
 
-const policies = byTier({ ci: POLICIES.slice(0, 1), nightly: [...POLICIES] });
+const policies = bySet({ ci: POLICIES.slice(0, 1), nightly: [...POLICIES] });
 
 describe('a failed allocation', () => {
   test.each(policies)('causes an eviction or a clean rejection (%s)', checkFailures);

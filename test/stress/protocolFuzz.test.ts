@@ -1,10 +1,10 @@
 import { expect, test } from 'vitest';
 import { replayLine, seed } from '../support/seed.js';
-import { byTier } from '../support/tier.js';
+import { bySet } from '../support/sets.js';
 import { fuzz } from '../unit/protocol/support/fuzz.js';
 
 /** How long each build of the core is fuzzed. */
-const DURATION_MS = byTier({ ci: 0, nightly: 30_000 });
+const DURATION_MS = bySet({ ci: 0, nightly: 30_000 });
 /** However short the duration, more frames than this are tried. */
 const FRAMES_MIN = 20_000;
 

@@ -2,10 +2,10 @@ import { describe } from 'vitest';
 import type { StoreOptions } from '../../src/store/store.js';
 import type { CoreBuild } from '../../src/store/wasm.js';
 import { MIB, Rig } from './rig.js';
-import { byTier } from './tier.js';
+import { bySet } from './sets.js';
 
-/** Only the nightly tier runs both; model and end-to-end tests always run the release build. */
-const BUILDS = byTier<readonly CoreBuild[]>({ quick: ['debug'], nightly: ['debug', 'release'] });
+/** Only the nightly set runs both; model and end-to-end tests always run the release build. */
+const BUILDS = bySet<readonly CoreBuild[]>({ quick: ['debug'], nightly: ['debug', 'release'] });
 
 /** Creates a rig on a fresh store of the build under test. */
 export type Open = (options?: Partial<StoreOptions>) => Rig;

@@ -1,5 +1,5 @@
 import fc from 'fast-check';
-import { byTier, TIER_VARIABLE } from './tier.js';
+import { bySet, SET_VARIABLE } from './sets.js';
 
 /** The seed of this run: `SEED` from the environment, or a random one. */
 export const seed =
@@ -21,7 +21,7 @@ export const DRAWS_MAX = 10;
 
 /** The command that reproduces this run. */
 export function replayLine(file: string): string {
-  return `replay with: SEED=${seed} ${TIER_VARIABLE} npx vitest run ${file}`;
+  return `replay with: SEED=${seed} ${SET_VARIABLE} npx vitest run ${file}`;
 }
 
 /**
@@ -39,7 +39,7 @@ export function checkProperty<T>(
   for (let draw = 0; draw < DRAWS_MAX; draw++) {
     const result = fc.check(property, {
       seed: seed + draw,
-      numRuns: Math.ceil(runs * effort * byTier({ quick: 0.5, nightly: 1 })),
+      numRuns: Math.ceil(runs * effort * bySet({ quick: 0.5, nightly: 1 })),
       interruptAfterTimeLimit: SHRINKING_MS,
       markInterruptAsFailure: true,
     });

@@ -3,7 +3,7 @@ import { deepStrictEqual } from 'node:assert';
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { seed } from './seed.js';
-import { byTier } from './tier.js';
+import { bySet } from './sets.js';
 
 /** Stores a value and reads it back. */
 export interface ValueStore {
@@ -113,7 +113,7 @@ function comparable(value: unknown): unknown {
 
 /** Declares the property tests. A failure reports the seed, which `SEED` sets. */
 export function testValueProperties(open: () => ValueStore): void {
-  const parameters = { seed, numRuns: byTier({ quick: 200, nightly: 5000 }) };
+  const parameters = { seed, numRuns: bySet({ quick: 200, nightly: 5000 }) };
   const roundTrip = async (value: unknown): Promise<unknown> => {
     await open().set('value', value);
     return open().get('value');

@@ -8,7 +8,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import type { Snapshot } from '../../../src/adapters/nextRevalidations.js';
 import { packageFile } from '../../../src/base/packageRoot.js';
-import { byTier } from '../../support/tier.js';
+import { bySet } from '../../support/sets.js';
 import {
   copyApplication,
   type Deployment,
@@ -54,7 +54,7 @@ const SECOND: Release = {
   instances: [],
 };
 
-const RELEASES = byTier({ ci: [FIRST], nightly: [FIRST, SECOND] });
+const RELEASES = bySet({ ci: [FIRST], nightly: [FIRST, SECOND] });
 
 /** The application's database, which has the same data for every name. */
 class Origin {

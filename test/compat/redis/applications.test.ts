@@ -5,7 +5,6 @@ import { RESP_PORT_FLAGS, respClusterPortOf, respPortOf } from '../../e2e/suppor
 import { startServer, type TestServer } from '../../e2e/support/server.js';
 import { stopClusters, TestCluster } from '../../e2e/support/testCluster.js';
 import { startRedis } from '../../support/redisServer.js';
-import { VARIANT } from '../../support/tier.js';
 import { describeClusterClients, describeIoredis, describeNodeRedis } from './clients.js';
 import { type Deployment, ioredis, portAt } from './deployment.js';
 import { describeFrameworks, describeRedisPyCluster, SYMFONY_FLAGS } from './frameworks.js';
@@ -30,7 +29,7 @@ function describePlainClients(deployment: Deployment): void {
   describeTools(deployment);
 }
 
-describe('Redis 8.8', VARIANT, () => {
+describe('Redis 8.8 @nightly', () => {
   const deployment: Deployment = { ports: [] };
   beforeAll(async () => {
     const redis = await startRedis();
@@ -40,7 +39,7 @@ describe('Redis 8.8', VARIANT, () => {
   describePlainClients(deployment);
 });
 
-describe('one node', VARIANT, () => {
+describe('one node @nightly', () => {
   const deployment: Deployment = { ports: [] };
   let server: TestServer;
   beforeAll(async () => {

@@ -7,14 +7,14 @@ import { ignore } from '../../../src/base/ignore.js';
 import { freePorts } from '../../e2e/support/ports.js';
 import { proxyAddress, RecordingProxy } from '../../e2e/support/recordingProxy.js';
 import { TestCluster } from '../../e2e/support/testCluster.js';
+import { bySet } from '../../support/sets.js';
 import { tempDir } from '../../support/tempDir.js';
-import { byTier, VARIANT } from '../../support/tier.js';
 import { keep } from './bullmq.js';
 import { ioredis, masterPortAt, urlOf } from './deployment.js';
 
 const QUEUES = 2;
-const JOBS = byTier({ quick: 1000, nightly: 20_000 });
-const MEMORY_MB = byTier({ quick: 64, nightly: 256 });
+const JOBS = bySet({ quick: 1000, nightly: 20_000 });
+const MEMORY_MB = bySet({ quick: 64, nightly: 256 });
 const PHASES = 4;
 const NODES = [0, 1, 2];
 const SLOW = { timeout: 240_000 };
@@ -94,8 +94,7 @@ function producerOf(queues: readonly Queue[]) {
   };
 }
 
-it(`BullMQ completes ${JOBS} jobs through kill -9 of the master, a cut and a join`, {
-  ...VARIANT,
+it(`BullMQ completes ${JOBS} jobs through kill -9 of the master, a cut and a join @nightly`, {
   timeout: 3_600_000,
 }, async (test) => {
   const { cluster, proxy, respPorts, launch, settle } = await startCluster();

@@ -12,8 +12,8 @@ import { RESP_PORT_FLAGS, respClusterPortOf, respPortOf } from '../../e2e/suppor
 import { startServer, type TestServer } from '../../e2e/support/server.js';
 import { TestCluster } from '../../e2e/support/testCluster.js';
 import { type RedisServer, startRedis } from '../../support/redisServer.js';
+import { nightlyAfterFirst } from '../../support/sets.js';
 import { tempDir } from '../../support/tempDir.js';
-import { VARIANT, variants } from '../../support/tier.js';
 import { runBullMq } from './bullmq.js';
 import { ioredis, portAt, urlOf } from './deployment.js';
 import { openBull, runBull, runCelery, runRq, runSidekiq, type Urls } from './queues.js';
@@ -58,7 +58,7 @@ function urlsOf(ports: readonly number[], first: number, database = QUEUES): Url
 // The libraries mostly wait for their timers, so they run together. Starting all their programs for
 // all servers at once could starve the cluster until its requests time out.
 describe.each(
-  variants([
+  nightlyAfterFirst([
     ['three nodes', clusterPorts],
     ['one node', () => [respPortOf(server)]],
     ['Redis 8.8', () => [redis.port]],
@@ -76,11 +76,8 @@ describe.each(
     runBull(test, urlsOf(ports(), 2)));
 });
 
-it.concurrent(
-  'Sidekiq also waits for queues of several slots, in a sharded database',
-  VARIANT,
-  (test) => runSidekiq(test, urlsOf(clusterPorts(), 0, SHARDED)),
-);
+it.concurrent('Sidekiq waits for queues of several slots, in a sharded database @nightly', (test) =>
+  runSidekiq(test, urlsOf(clusterPorts(), 0, SHARDED)));
 
 it.concurrent('the examples of the guide print what it shows', async ({ expect }) => {
   expect(EXAMPLES).not.toEqual([]);
@@ -117,55 +114,56 @@ async function floodCache(): Promise<void> {
   for (const client of clients) client.disconnect();
 }
 
-it('Bull does 10,000 jobs once each, through a flood, a join and restarts', {
-  ...LONG,
-  ...VARIANT,
-}, async (test) => {
-  // The clients stay on one node, and the master is among the others.
-  const home = ((await masterOfQueues()) + 1) % 3;
-  const [url] = urlsOf(clusterPorts(), home);
-  const problems: unknown[] = [];
-  const open = () => openBull(test, 'many', url, problems);
-  const [producer, workers] = [open(), [open(), open()]];
-  let added = 0;
-  const add = (count: number) =>
-    producer.addBulk(Array.from({ length: count }, () => ({ data: { n: added++ } })));
+it(
+  'Bull does 10,000 jobs once each, through a flood, a join and restarts @nightly',
+  LONG,
+  async (test) => {
+    // The clients stay on one node, and the master is among the others.
+    const home = ((await masterOfQueues()) + 1) % 3;
+    const [url] = urlsOf(clusterPorts(), home);
+    const problems: unknown[] = [];
+    const open = () => openBull(test, 'many', url, problems);
+    const [producer, workers] = [open(), [open(), open()]];
+    let added = 0;
+    const add = (count: number) =>
+      producer.addBulk(Array.from({ length: count }, () => ({ data: { n: added++ } })));
 
-  // Without a quota, jobs that no worker has read would be evicted first.
-  while (added < JOBS / 5) await add(100);
-  await floodCache();
-  const runs = new Array<number>(JOBS).fill(0);
-  for (const worker of workers) {
-    void worker.process(4, async ({ data: { n } }) => {
-      runs[n] = (runs[n] ?? 0) + 1;
-    });
-  }
+    // Without a quota, jobs that no worker has read would be evicted first.
+    while (added < JOBS / 5) await add(100);
+    await floodCache();
+    const runs = new Array<number>(JOBS).fill(0);
+    for (const worker of workers) {
+      void worker.process(4, async ({ data: { n } }) => {
+        runs[n] = (runs[n] ?? 0) + 1;
+      });
+    }
 
-  /** Adds a fifth of the jobs, at a falling rate, so that they last for as long as the event. */
-  const addDuring = async (event: () => Promise<void>): Promise<void> => {
-    const end = added + JOBS / 5;
-    let hasEnded = false;
-    const produce = async (): Promise<void> => {
-      while (added < end) {
-        await add(Math.min(end - added, hasEnded ? 100 : Math.ceil((end - added) / 200)));
-        if (!hasEnded) await wait(20);
-      }
+    /** Adds a fifth of the jobs, at a falling rate, so that they last for as long as the event. */
+    const addDuring = async (event: () => Promise<void>): Promise<void> => {
+      const end = added + JOBS / 5;
+      let hasEnded = false;
+      const produce = async (): Promise<void> => {
+        while (added < end) {
+          await add(Math.min(end - added, hasEnded ? 100 : Math.ceil((end - added) / 200)));
+          if (!hasEnded) await wait(20);
+        }
+      };
+      await Promise.all([produce(), event().finally(() => (hasEnded = true))]);
     };
-    await Promise.all([produce(), event().finally(() => (hasEnded = true))]);
-  };
-  await addDuring(() => cluster.addNode());
-  for (const n of [0, 1, 2, 3].filter((n) => n !== home)) {
-    await addDuring(async () => {
-      expect(await cluster.at(n).stop()).toMatchObject({ code: 0 });
-      await cluster.launch(n);
-      await cluster.waitUntilReady();
-      await cluster.waitUntilRecovered();
-    });
-  }
+    await addDuring(() => cluster.addNode());
+    for (const n of [0, 1, 2, 3].filter((n) => n !== home)) {
+      await addDuring(async () => {
+        expect(await cluster.at(n).stop()).toMatchObject({ code: 0 });
+        await cluster.launch(n);
+        await cluster.waitUntilReady();
+        await cluster.waitUntilRecovered();
+      });
+    }
 
-  const counts = { waiting: 0, active: 0, delayed: 0, paused: 0, failed: 0, completed: JOBS };
-  await expect
-    .poll(async () => ({ problems, counts: await producer.getJobCounts() }), { timeout: 120_000 })
-    .toEqual({ problems: [], counts });
-  expect([...runs.entries()].filter(([, count]) => count !== 1)).toEqual([]);
-});
+    const counts = { waiting: 0, active: 0, delayed: 0, paused: 0, failed: 0, completed: JOBS };
+    await expect
+      .poll(async () => ({ problems, counts: await producer.getJobCounts() }), { timeout: 120_000 })
+      .toEqual({ problems: [], counts });
+    expect([...runs.entries()].filter(([, count]) => count !== 1)).toEqual([]);
+  },
+);

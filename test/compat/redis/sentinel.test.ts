@@ -11,7 +11,6 @@ import { respPortOf } from '../../e2e/support/respPorts.js';
 import { keyOf, SecretFolder, usersFile } from '../../e2e/support/security.js';
 import { startTemporaryServer } from '../../e2e/support/temporaryServer.js';
 import { TestCluster } from '../../e2e/support/testCluster.js';
-import { VARIANT } from '../../support/tier.js';
 import { HOST, listen, masterPortAt } from './deployment.js';
 import { launch } from './queues.js';
 
@@ -97,9 +96,7 @@ it('ioredis, node-redis, redis-py and Sidekiq go on after their node is killed',
 });
 
 // By default, redis-py 7.4 and 8.1 retry a stopped sentinel for seconds before they ask the next.
-it("with the guide's settings, redis-py 7.4 and Celery 5.6 try a stopped sentinel once", {
-  ...VARIANT,
-}, async (test) => {
+it('as in the guide, redis-py and Celery try a stopped sentinel once @nightly', async (test) => {
   const bin = await condaTools('celery', ['celery=5.6.3', 'redis-py=7.4.0']);
   const server = await startTemporaryServer({
     flags: ['--resp-port', '0', '--unsharded-databases', '2'],

@@ -19,6 +19,6 @@ it('call only npm scripts that exist', () => {
   const { scripts } = JSON.parse(readFileSync(packageFile('package.json'), 'utf8'));
   const text = files.map((file) => readFileSync(file, 'utf8')).join('\n');
   const called = text.match(/(?<=npm run )[\w:]+/g) ?? [];
-  expect(called).toContain('test:deploy');
+  expect(called).toContain('faults');
   expect(called.filter((name) => !(name in scripts))).toEqual([]);
 });

@@ -4,7 +4,6 @@ import { expect, it } from 'vitest';
 import { BackupReader } from '../../../src/persistence/backup/backupReader.js';
 import { DataKeys, NO_KEYS } from '../../../src/persistence/disk/encryption.js';
 import { useTempDir } from '../../support/tempDir.js';
-import { VARIANT } from '../../support/tier.js';
 import { type CliResult, orlop } from '../support/cli.js';
 import { NO_FAULTS } from '../support/cluster.js';
 import { keyFlags } from '../support/keyFile.js';
@@ -135,62 +134,51 @@ it('writes the newest value of every key once, and restores into an empty cluste
   });
 });
 
-it(
-  'does without a minority of owners, and fails if it loses one that it reads',
-  VARIANT,
-  async () => {
-    const cluster = await startCluster(['--memory', '128mb'], 4);
-    await fill(cluster.at(0));
-    // More than the sockets buffer, so that a backup that is not read stays unfinished.
-    await withClient(cluster.at(0), async (client) => {
-      for (let n = 0; n < 80; n++)
-        await client.set(`${n}`, Buffer.alloc(500_000), { level: 'all' });
-    });
-    await cluster.at(3).stop('SIGKILL');
-    const stderr = expect.stringMatching(/down or recovering \(d\).*complete without/);
-    await expect.poll(() => backUp(cluster.at(0))).toMatchObject({ code: 0, stderr });
-    expectBackup(ITEMS);
+it('does without a minority of owners, but not without one that it reads @nightly', async () => {
+  const cluster = await startCluster(['--memory', '128mb'], 4);
+  await fill(cluster.at(0));
+  // More than the sockets buffer, so that a backup that is not read stays unfinished.
+  await withClient(cluster.at(0), async (client) => {
+    for (let n = 0; n < 80; n++) await client.set(`${n}`, Buffer.alloc(500_000), { level: 'all' });
+  });
+  await cluster.at(3).stop('SIGKILL');
+  const stderr = expect.stringMatching(/down or recovering \(d\).*complete without/);
+  await expect.poll(() => backUp(cluster.at(0))).toMatchObject({ code: 0, stderr });
+  expectBackup(ITEMS);
 
-    const previous = readFileSync(backupFile());
-    const interrupted = await post(cluster.at(0), '/cache/backup');
-    expect(interrupted.headers.get('orlop-skipped-nodes')).toBe('d');
-    await cluster.at(1).stop('SIGKILL');
-    await expect(interrupted.arrayBuffer()).rejects.toThrow();
-    await expect.poll(cluster.at(0).output).toMatch(/^(?=.*aborted a backup).*node b is unusable/m);
-    const refused = await backUp(cluster.at(0));
-    expect(refused.stderr).toMatch(
-      /majority of the owners.*node b is unusable.*node d is unusable/,
-    );
-    expect(refused.code).toBe(4);
-    expect(readdirSync(temp.root)).toEqual(['cluster.orlop']);
-    expect(readFileSync(backupFile()).equals(previous)).toBe(true);
-  },
-);
+  const previous = readFileSync(backupFile());
+  const interrupted = await post(cluster.at(0), '/cache/backup');
+  expect(interrupted.headers.get('orlop-skipped-nodes')).toBe('d');
+  await cluster.at(1).stop('SIGKILL');
+  await expect(interrupted.arrayBuffer()).rejects.toThrow();
+  await expect.poll(cluster.at(0).output).toMatch(/^(?=.*aborted a backup).*node b is unusable/m);
+  const refused = await backUp(cluster.at(0));
+  expect(refused.stderr).toMatch(/majority of the owners.*node b is unusable.*node d is unusable/);
+  expect(refused.code).toBe(4);
+  expect(readdirSync(temp.root)).toEqual(['cluster.orlop']);
+  expect(readFileSync(backupFile()).equals(previous)).toBe(true);
+});
 
-it(
-  'backs up ranges and disk tiers through a standby, and encrypts unless asked',
-  VARIANT,
-  async () => {
-    const dataKey = Buffer.alloc(32, 9);
-    const flags = ['--partitioner', 'range', '--strategy', 'primary-replica', '--replicas', '2'];
-    flags.push('--memory', '16mb', '--tier', 'ssd:256mb', '--data-file-size', '4mb');
-    flags.push('--max-value', '100kb', ...keyFlags(temp.root, [dataKey]));
-    const cluster = await startCluster((name) => [
-      ...flags,
-      ...['--weight', name === 'c' ? '0' : '1', '--data-dir', join(temp.root, name)],
-    ]);
-    // More than fits in memory.
-    const items = ITEMS.map(([key, value]) => [key, value.padEnd(20_000)] as const);
-    await withClient(cluster.at(1), async (client) => {
-      for (let at = 0; at < items.length; at += 20)
-        await client.setMany(items.slice(at, at + 20), { level: 'all' });
-    });
-    const split = await orlop(['cluster', 'split', 'key-5', '--url', cluster.at(1).url]);
-    expect(split).toMatchObject({ code: 0 });
-    await expect.poll(async () => (await backUp(cluster.at(2))).code).toBe(0);
-    expect(readFileSync(backupFile()).includes('value-1')).toBe(false);
-    expectBackup(items, new DataKeys([dataKey]));
-    await expect.poll(async () => (await backUp(cluster.at(2), '--plain')).code).toBe(0);
-    expectBackup(items);
-  },
-);
+it('backs up ranges and disk tiers via a standby, encrypted unless asked @nightly', async () => {
+  const dataKey = Buffer.alloc(32, 9);
+  const flags = ['--partitioner', 'range', '--strategy', 'primary-replica', '--replicas', '2'];
+  flags.push('--memory', '16mb', '--tier', 'ssd:256mb', '--data-file-size', '4mb');
+  flags.push('--max-value', '100kb', ...keyFlags(temp.root, [dataKey]));
+  const cluster = await startCluster((name) => [
+    ...flags,
+    ...['--weight', name === 'c' ? '0' : '1', '--data-dir', join(temp.root, name)],
+  ]);
+  // More than fits in memory.
+  const items = ITEMS.map(([key, value]) => [key, value.padEnd(20_000)] as const);
+  await withClient(cluster.at(1), async (client) => {
+    for (let at = 0; at < items.length; at += 20)
+      await client.setMany(items.slice(at, at + 20), { level: 'all' });
+  });
+  const split = await orlop(['cluster', 'split', 'key-5', '--url', cluster.at(1).url]);
+  expect(split).toMatchObject({ code: 0 });
+  await expect.poll(async () => (await backUp(cluster.at(2))).code).toBe(0);
+  expect(readFileSync(backupFile()).includes('value-1')).toBe(false);
+  expectBackup(items, new DataKeys([dataKey]));
+  await expect.poll(async () => (await backUp(cluster.at(2), '--plain')).code).toBe(0);
+  expectBackup(items);
+});

@@ -7,7 +7,6 @@ import { connect } from '../../../src/client/index.js';
 import type { MembersDocument } from '../../../src/protocol/http/clusterDocuments.js';
 import { hasIpv6 } from '../../support/ipv6.js';
 import { useTempDir } from '../../support/tempDir.js';
-import { VARIANT } from '../../support/tier.js';
 import { orlop } from '../support/cli.js';
 import { hasMountNamespaces, withHostsFile } from '../support/mountNamespace.js';
 import { PortForwarder } from '../support/portForwarder.js';
@@ -110,8 +109,7 @@ test.runIf(hasIpv6)('a cluster forms over mapped ports and both IP families', as
 });
 
 test.runIf(hasMountNamespaces && hasIpv6)(
-  'nodes advertise DNS names, and follow a name to its new address',
-  VARIANT,
+  'nodes advertise DNS names, and follow a name to its new address @nightly',
   async () => {
     const hostsFile = join(temp.root, 'hosts');
     // Each name also has an address at which its node does not listen.

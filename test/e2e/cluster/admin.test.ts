@@ -2,7 +2,6 @@
 import { spawn } from 'node:child_process';
 import { describe, expect, it } from 'vitest';
 import { packageFile } from '../../../src/base/packageRoot.js';
-import { VARIANT } from '../../support/tier.js';
 import { orlop } from '../support/cli.js';
 import { fetchNodes, NO_IO_THREADS, waitForView } from '../support/cluster.js';
 import { fetchStatus } from '../support/documents.js';
@@ -151,7 +150,7 @@ describe('one cluster, whose nodes die in the last tests', () => {
 });
 
 describe('cluster administration', () => {
-  it('explains why a member cannot be replaced or removed', VARIANT, async () => {
+  it('explains why a member cannot be replaced or removed @nightly', async () => {
     const [a, b, c] = (await TestCluster.start(NO_IO_THREADS)).abc;
     const setWeight = async (id: string, weight: number): Promise<number> =>
       (await send(a, '/cache/cluster/nodes', 'POST', { id, weight })).status;

@@ -12,7 +12,6 @@ import { STATUS } from '../../../src/protocol/status.js';
 import { FLAG_VERSION, OP_HELLO, OP_MERGE, SUBPROTOCOL } from '../../../src/protocol/wire.js';
 import { PEER_LINK_HEADER } from '../../../src/security/remoteEndpoint.js';
 import { tempDir } from '../../support/tempDir.js';
-import { VARIANT } from '../../support/tier.js';
 import { tryLink } from '../support/keyedLink.js';
 import { SLOW_SUITE_LISTENERS } from '../support/listeners.js';
 import { startProxiedCluster } from '../support/proxiedCluster.js';
@@ -143,7 +142,7 @@ async function expectReplayRejected(port: number, { sent }: Recording): Promise<
   expect(recordsOf(chunks).length).toBeLessThanOrEqual(5);
 }
 
-it('without a key, the proxy sees keys and values in plaintext', VARIANT, async () => {
+it('without a key, the proxy sees keys and values in plaintext @nightly', async () => {
   const { cluster, proxy } = await startProxiedCluster([]);
   await generateTraffic(cluster);
   expect(proxy.count('known-value-')).toBeGreaterThan(KEYS);

@@ -1,7 +1,6 @@
 /** Automatic size-based and load-based splitting with the range partitioner. */
 import { describe, expect, it } from 'vitest';
 import { type Client, connect } from '../../../src/client/index.js';
-import { VARIANT } from '../../support/tier.js';
 import { orlop } from '../support/cli.js';
 import { NO_FAULTS } from '../support/cluster.js';
 import { TestCluster } from '../support/testCluster.js';
@@ -45,7 +44,7 @@ async function missingKeys(client: Client, keys: number, value: string): Promise
 }
 
 describe('range splitting', () => {
-  it('splits ranges until all are within the size limit, without data loss', VARIANT, async () => {
+  it('splits ranges until all are within the size limit, without data loss @nightly', async () => {
     const cluster = await TestCluster.start([
       ...NO_FAULTS,
       ...RANGES,

@@ -4,7 +4,7 @@ import { expect } from 'vitest';
 import { systemRandom } from '../../../src/base/random.js';
 import type { MembersDocument } from '../../../src/protocol/http/clusterDocuments.js';
 import { hashPassword } from '../../../src/security/credentialHashing.js';
-import { byTier } from '../../support/tier.js';
+import { bySet } from '../../support/sets.js';
 import { waitFor } from '../../support/waitFor.js';
 import {
   fetchTls,
@@ -83,7 +83,7 @@ export class SecureCluster {
       gossipPorts.map(async (port, n) => {
         const own = ['--name', `node-${n}`, '--gossip-port', `${port}`];
         // Without I/O threads a node starts faster, and that way of serving is covered too.
-        if (n > 0) own.push('--threads', byTier({ ci: '0', nightly: '1' }));
+        if (n > 0) own.push('--threads', bySet({ ci: '0', nightly: '1' }));
         this.servers[n] = await startServer({ flags: [...flags, ...own], tls: this.#tls });
       }),
     );

@@ -5,7 +5,6 @@ import { expect, it, onTestFinished } from 'vitest';
 import type { StatusDocument } from '../../../src/protocol/http/clusterDocuments.js';
 import { type RespArgument, RespClient } from '../../support/respClient.js';
 import { tempDir } from '../../support/tempDir.js';
-import { VARIANT } from '../../support/tier.js';
 import { orlop } from '../support/cli.js';
 import { freePort } from '../support/ports.js';
 import type { TestServer } from '../support/server.js';
@@ -82,46 +81,37 @@ it('a lower limit loses nothing in a restart or a restore', async () => {
   expect((await response.text()).length).toBe(STRING.length);
 });
 
-it(
-  'successors with a lower limit take over, catch up, and feed another region',
-  VARIANT,
-  async () => {
-    const port = await freePort();
-    const keyFlags = ['--cluster-key', 'ab'.repeat(32), '--unsharded-databases', `${DURABLE}`];
-    const cluster = await TestCluster.start((name) => [
-      ...[...COMMON, ...HIGH, ...keyFlags, '--data-dir', join(folder, name)],
-      ...['--cluster', 'east', '--remote', `west=ws://127.0.0.1:${port}`],
-    ]);
-    const status = await fetch(`${cluster.at(0).httpUrl}/cache/cluster/status`);
-    const { partitioning } = (await status.json()) as StatusDocument;
-    const owners = partitioning.unsharded_databases?.[0]?.owners ?? [];
-    const [master = 0, second = 0, third = 0] = owners.map((id) => 'abc'.indexOf(id));
-    const west = await TestCluster.start(
-      [...COMMON, ...LOW, ...keyFlags, '--cluster', 'west', '--port', `${port}`],
-      1,
-    );
-    await cluster.at(second).stop('SIGTERM');
-    await cluster.launch(second, undefined, LOW);
-    await cluster.waitUntilReady();
-    // The second node gets the values as they are written, and the third in a catch-up.
-    await cluster.at(third).stop('SIGTERM');
-    await write(await through(cluster.at(master)));
-    const remote = await through(west.at(0));
-    await expect.poll(() => read(remote)).toEqual(WHOLE);
-    rmSync(join(folder, 'abc'.charAt(third)), { recursive: true });
-    await cluster.launch(third, undefined, LOW);
-    await cluster.waitUntilReady();
-    await cluster.waitUntilStable();
-    await cluster.at(master).stop('SIGKILL');
-    const call = await through(cluster.at(third));
-    await expect.poll(() => call('SET', '{k}next', 'v'), { timeout: 30_000 }).toBe('OK');
-    expect([await read(call), await read(await through(cluster.at(second)))]).toEqual([
-      WHOLE,
-      WHOLE,
-    ]);
-    expect((await call('LMOVE', '{k}elements', '{k}active', 'RIGHT', 'LEFT')) === ELEMENT).toBe(
-      true,
-    );
-    await expect.poll(() => remote('LLEN', '{k}active')).toBe(1);
-  },
-);
+it('successors with a lower limit take over, catch up, and feed a region @nightly', async () => {
+  const port = await freePort();
+  const keyFlags = ['--cluster-key', 'ab'.repeat(32), '--unsharded-databases', `${DURABLE}`];
+  const cluster = await TestCluster.start((name) => [
+    ...[...COMMON, ...HIGH, ...keyFlags, '--data-dir', join(folder, name)],
+    ...['--cluster', 'east', '--remote', `west=ws://127.0.0.1:${port}`],
+  ]);
+  const status = await fetch(`${cluster.at(0).httpUrl}/cache/cluster/status`);
+  const { partitioning } = (await status.json()) as StatusDocument;
+  const owners = partitioning.unsharded_databases?.[0]?.owners ?? [];
+  const [master = 0, second = 0, third = 0] = owners.map((id) => 'abc'.indexOf(id));
+  const west = await TestCluster.start(
+    [...COMMON, ...LOW, ...keyFlags, '--cluster', 'west', '--port', `${port}`],
+    1,
+  );
+  await cluster.at(second).stop('SIGTERM');
+  await cluster.launch(second, undefined, LOW);
+  await cluster.waitUntilReady();
+  // The second node gets the values as they are written, and the third in a catch-up.
+  await cluster.at(third).stop('SIGTERM');
+  await write(await through(cluster.at(master)));
+  const remote = await through(west.at(0));
+  await expect.poll(() => read(remote)).toEqual(WHOLE);
+  rmSync(join(folder, 'abc'.charAt(third)), { recursive: true });
+  await cluster.launch(third, undefined, LOW);
+  await cluster.waitUntilReady();
+  await cluster.waitUntilStable();
+  await cluster.at(master).stop('SIGKILL');
+  const call = await through(cluster.at(third));
+  await expect.poll(() => call('SET', '{k}next', 'v'), { timeout: 30_000 }).toBe('OK');
+  expect([await read(call), await read(await through(cluster.at(second)))]).toEqual([WHOLE, WHOLE]);
+  expect((await call('LMOVE', '{k}elements', '{k}active', 'RIGHT', 'LEFT')) === ELEMENT).toBe(true);
+  await expect.poll(() => remote('LLEN', '{k}active')).toBe(1);
+});

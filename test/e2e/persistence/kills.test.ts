@@ -5,7 +5,6 @@ import { openClient } from '../../support/openClient.js';
 import { RespClient } from '../../support/respClient.js';
 import { upTo } from '../../support/stores.js';
 import { tempDir } from '../../support/tempDir.js';
-import { VARIANT } from '../../support/tier.js';
 import { SHARDED } from '../support/cluster.js';
 import { respPortOf } from '../support/respPorts.js';
 import { startServer, type TestServer } from '../support/server.js';
@@ -73,7 +72,7 @@ async function checkAll(visitors: readonly Visitor[], server: TestServer): Promi
 
 describe.each([
   { threads: '2', options: { timeout } },
-  { threads: '1', options: { timeout, ...VARIANT } },
+  { threads: '1', options: { timeout } },
 ])('with $threads threads', ({ threads, options }) => {
   const common = ['--resp-port', '0', '--threads', threads];
 

@@ -4,7 +4,6 @@ import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import type { Client } from '../../../src/client/index.js';
 import { useTempDir } from '../../support/tempDir.js';
-import { VARIANT } from '../../support/tier.js';
 import { orlop } from '../support/cli.js';
 import { keyFlags } from '../support/keyFile.js';
 import { startServer, type TestServer } from '../support/server.js';
@@ -69,7 +68,7 @@ it('rejects a missing or wrong key, and verifies the log with the right one', as
   expect([withKey.code, withKey.stdout]).toEqual([0, expect.stringMatching(/ 20 .*intact$/m)]);
 });
 
-it('encrypts backups over HTTP and to a file, and restores them', VARIANT, async () => {
+it('encrypts backups over HTTP and to a file, and restores them @nightly', async () => {
   const server = await start(...withKeys(OLD), '--tier', 'ssd:256mb');
   await withClient(server, fill);
   const encrypted = await fetch(`${server.httpUrl}/cache/backup`, { method: 'POST' });

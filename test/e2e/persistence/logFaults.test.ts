@@ -4,9 +4,9 @@ import { readdirSync } from 'node:fs';
 import { connect } from 'node:net';
 import { describe, expect, it } from 'vitest';
 import { OP_GET } from '../../../src/protocol/wire.js';
+import { bySet } from '../../support/sets.js';
 import { upTo } from '../../support/stores.js';
 import { useTempDir } from '../../support/tempDir.js';
-import { byTier, VARIANT } from '../../support/tier.js';
 import { RawSocket, set } from '../support/rawSocket.js';
 import { startServer, type TestServer } from '../support/server.js';
 import { startTemporaryServer } from '../support/temporaryServer.js';
@@ -68,7 +68,7 @@ it('a sync that hangs fails the writes until it returns', async () => {
 });
 
 describe('a failed sync', () => {
-  const codes = byTier({ ci: ['ENOSPC'], nightly: ['EIO', 'ENOSPC'] });
+  const codes = bySet({ ci: ['ENOSPC'], nightly: ['EIO', 'ENOSPC'] });
   it.each(codes)('fails all further writes while reads continue (%s)', async (code) => {
     const server = await startFaulty(`fdatasync:error=${code}:when=8`, '--fsync', 'always');
     const { status, error, acknowledged } = await writeUntilRejected(server);
@@ -96,7 +96,7 @@ describe('a failed sync', () => {
 describe('a full disk', () => {
   // Node has no name for EDQUOT, so only a real system call shows how it arrives.
   const quota = { fsync: 'everysec', code: 'EDQUOT' };
-  const cases = byTier({ ci: [quota], nightly: [quota, { fsync: 'always', code: 'ENOSPC' }] });
+  const cases = bySet({ ci: [quota], nightly: [quota, { fsync: 'always', code: 'ENOSPC' }] });
   it.each(cases)('rejects writes until space is available ($code)', async ({ fsync, code }) => {
     const server = await startFaulty(`pwrite64:error=${code}:when=12..30`, '--fsync', fsync);
     const first = await writeUntilRejected(server);
@@ -207,7 +207,7 @@ describe('a slow disk', () => {
     await stopNode(server);
   });
 
-  it('bounds the log backlog and returns BUSY', VARIANT, async () => {
+  it('bounds the log backlog and returns BUSY @nightly', async () => {
     const flags = ['--fsync', 'everysec', '--max-value', '1mb'];
     // Both stalls together must stay below the five seconds after which a disk counts as hung.
     const server = await startFaulty('pwrite64:delay_enter=2000000:when=20..21', ...flags);

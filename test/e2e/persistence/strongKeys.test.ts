@@ -7,7 +7,6 @@ import { BackupReader } from '../../../src/persistence/backup/backupReader.js';
 import { DataKeys, NO_KEYS } from '../../../src/persistence/disk/encryption.js';
 import { readRaftFile } from '../../../src/strong/storage.js';
 import { useTempDir } from '../../support/tempDir.js';
-import { VARIANT } from '../../support/tier.js';
 import { orlop } from '../support/cli.js';
 import { keyFlags } from '../support/keyFile.js';
 import { keyOf, usersFile } from '../support/security.js';
@@ -190,7 +189,7 @@ it('a corrupt Raft file stops the start, and without one the node is a new membe
   expect(await connectTo(await restart()).strong.get('known key 0')).toBe(1);
 });
 
-it('any node backs up all shards, and leaves some out only if asked', VARIANT, async () => {
+it('any node backs up all shards, and leaves some out only if asked @nightly', async () => {
   // With one replica, a node has only a part of the cache, and is in only some Raft groups.
   const cluster = await TestCluster.start(['--replicas', '1', '--strong-shards', '16'], 4);
   const node = cluster.at(0);

@@ -4,8 +4,8 @@ import { setTimeout as wait } from 'node:timers/promises';
 import { afterEach, describe, expect, it } from 'vitest';
 import type { Client } from '../../../src/client/index.js';
 import { RespClient } from '../../support/respClient.js';
+import { bySet } from '../../support/sets.js';
 import { bytesIn, useTempDir } from '../../support/tempDir.js';
-import { byTier, VARIANT } from '../../support/tier.js';
 import { orlop } from '../support/cli.js';
 import { httpRequest } from '../support/httpRequest.js';
 import { SLOW_SUITE_LISTENERS } from '../support/listeners.js';
@@ -138,7 +138,7 @@ describe('the disk tier', () => {
     expect(await Promise.all(renewed)).toEqual([175, 175, 175, 175]);
   });
 
-  it('sends many large values to a slow reader', VARIANT, async () => {
+  it('sends many large values to a slow reader @nightly', async () => {
     await start();
     const keys = Array.from({ length: 100 }, (_, n) => `key ${n}`);
     await withClient(server, async (client) => {
@@ -154,7 +154,7 @@ describe('the disk tier', () => {
     socket.socket.terminate();
   });
 
-  it('survives a restart and a crash, including a change of arena count', VARIANT, async () => {
+  it('survives a restart and a crash, including a change of arena count @nightly', async () => {
     await start('--arenas', '2');
     await withClient(server, fill);
     for (const signal of ['SIGTERM', 'SIGKILL'] as const) {
@@ -170,7 +170,7 @@ describe('the disk tier', () => {
     }
   });
 
-  it('never returns wrong values when its files are deleted or corrupted', VARIANT, async () => {
+  it('never returns wrong values when its files are deleted or corrupted @nightly', async () => {
     await start();
     await withClient(server, async (client) => {
       await fill(client);
@@ -196,8 +196,8 @@ describe('the disk tier', () => {
   });
 
   // The other tests cover the default policy, and the model tests all of them.
-  const policies = byTier({ ci: ['lru'], nightly: ['lru', 'lfu', 'tinylfu', 'fifo'] });
-  it.each(policies)('works with %s', VARIANT, async (policy) => {
+  const policies = bySet({ ci: ['lru'], nightly: ['lru', 'lfu', 'tinylfu', 'fifo'] });
+  it.each(policies)('works with %s @nightly', async (policy) => {
     await start('--policy', policy);
     await withClient(server, async (client) => {
       await fill(client);
@@ -208,7 +208,7 @@ describe('the disk tier', () => {
     });
   });
 
-  it('is backed up without promoting items to memory', VARIANT, async () => {
+  it('is backed up without promoting items to memory @nightly', async () => {
     await start();
     await withClient(server, fill);
     const before = (await stats()).tier;
@@ -220,7 +220,7 @@ describe('the disk tier', () => {
     expect([tier.promoted, tier.items]).toEqual([before.promoted, before.items]);
   });
 
-  it('bounds the data directory by the tier size plus the log of the memory', VARIANT, async () => {
+  it('bounds the data directory by the tier size plus the log of the memory @nightly', async () => {
     const [sizeBytes, memoryBytes] = [32 * 2 ** 20, 16 * 2 ** 20];
     await start('--tier', 'ssd:32mb', '--memory', '16mb');
     let peakBytes = 0;
@@ -241,30 +241,26 @@ describe('the disk tier', () => {
     expect(peakBytes).toBeLessThan(2 * (sizeBytes + 2.5 * memoryBytes));
   });
 
-  it(
-    'stays full and within its size with large values, also after a restart',
-    VARIANT,
-    async () => {
-      const limitBytes = 0.6 * 128 * 2 ** 20;
-      const value = Buffer.alloc(500_000);
-      const shares: number[] = [];
-      for (const count of [400, 150]) {
-        await start('--tier', 'ssd:128mb', '--threads', '2');
-        await withClient(server, async (client) => {
-          for (let n = 0; n < count; n++) {
-            await client.set(`key ${shares.length}`, value);
-            let now = await stats();
-            while (now.log.records <= n) now = await stats();
-            shares.push(now.tier.bytes / limitBytes);
-          }
-        });
-        await server.stop();
-      }
-      // A restart recovers dropped values that are still in the log, until eviction resumes.
-      expect(Math.max(...shares.slice(0, 400), ...shares.slice(470))).toBeLessThan(1.25);
-      expect(Math.min(...shares.slice(300))).toBeGreaterThan(0.75);
-    },
-  );
+  it('stays full and within its size with large values, across a restart @nightly', async () => {
+    const limitBytes = 0.6 * 128 * 2 ** 20;
+    const value = Buffer.alloc(500_000);
+    const shares: number[] = [];
+    for (const count of [400, 150]) {
+      await start('--tier', 'ssd:128mb', '--threads', '2');
+      await withClient(server, async (client) => {
+        for (let n = 0; n < count; n++) {
+          await client.set(`key ${shares.length}`, value);
+          let now = await stats();
+          while (now.log.records <= n) now = await stats();
+          shares.push(now.tier.bytes / limitBytes);
+        }
+      });
+      await server.stop();
+    }
+    // A restart recovers dropped values that are still in the log, until eviction resumes.
+    expect(Math.max(...shares.slice(0, 400), ...shares.slice(470))).toBeLessThan(1.25);
+    expect(Math.min(...shares.slice(300))).toBeGreaterThan(0.75);
+  });
 
   it('requires a data directory', async () => {
     const refused = await orlop(['serve', '--port', '0', '--tier', 'ssd:1gb']);

@@ -9,8 +9,8 @@ import { SUPPORTED_VERSIONS } from '../../../src/base/clusterVersion.js';
 import { connect } from '../../../src/client/index.js';
 import type { StatusDocument } from '../../../src/protocol/http/clusterDocuments.js';
 import { PREVIOUS_RELEASE } from '../../support/releases.js';
+import { bySet } from '../../support/sets.js';
 import { useTempDir } from '../../support/tempDir.js';
-import { byTier, VARIANT } from '../../support/tier.js';
 import { orlop } from '../support/cli.js';
 import { fetchMetric } from '../support/documents.js';
 import { buildRelease } from '../support/releaseBuild.js';
@@ -32,8 +32,8 @@ const STEPS: readonly Step[] = [
   [1, 'current', 'SIGTERM'],
 ];
 /** Acknowledged by each writer, after each step. */
-const WRITES_PER_STEP = byTier({ ci: 3, nightly: 30 });
-const PAUSE_MS = byTier({ ci: 100, nightly: 20 });
+const WRITES_PER_STEP = bySet({ ci: 3, nightly: 30 });
+const PAUSE_MS = bySet({ ci: 100, nightly: 20 });
 const READERS = 32;
 const CURRENT_VERSION = SUPPORTED_VERSIONS.highest;
 const EARLIER_VERSION = PREVIOUS_RELEASE.clusterVersion;
@@ -224,7 +224,7 @@ it('upgrades, rolls back and raises the version without losing a write', async (
   await expectRefusal(join(temp.root, 'c'));
 });
 
-it('does not roll into an older cluster, and leaves its directory alone', VARIANT, async () => {
+it('does not roll into an older cluster, and leaves its directory alone @nightly', async () => {
   let main: string | undefined = await buildRelease('e2cd034e');
   const flags = (name: string) => ['--data-dir', join(temp.root, name)];
   const cluster = await TestCluster.start(flags, 3, { main: () => main });

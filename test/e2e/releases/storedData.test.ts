@@ -16,7 +16,6 @@ import { type ManifestFile, readManifest } from '../../../src/persistence/format
 import { readHeader } from '../../../src/persistence/format/manifestCheck.js';
 import { STORED_RELEASES } from '../../support/releases.js';
 import { tempDir } from '../../support/tempDir.js';
-import { VARIANT } from '../../support/tier.js';
 import { orlop } from '../support/cli.js';
 import type { TestServer } from '../support/server.js';
 import { startTemporaryServer } from '../support/temporaryServer.js';
@@ -82,8 +81,8 @@ describe.each(STORED_RELEASES)('the release %s', (release) => {
     }
   });
 
-  const options = release === STORED_RELEASES.at(-1) ? {} : VARIANT;
-  it('has its cluster opened, with every write of any durable copy', options, async () => {
+  const mark = release === STORED_RELEASES.at(-1) ? '' : ' @nightly';
+  it(`has its cluster opened, with every write of any durable copy${mark}`, async () => {
     const { folder, expected } = unpack(release);
     const key = rotateKey(folder);
     const flags = (name: string) => [...flagsOf(folder, name, expected.hasQuotas), ...key];

@@ -9,8 +9,8 @@ import { type Client, connect } from '../../../src/client/index.js';
 import type { StatusRemote } from '../../../src/protocol/http/clusterDocuments.js';
 import { STATUS } from '../../../src/protocol/status.js';
 import { OP_CHECK_RESYNC, OP_RESYNC, OP_WITHHOLD } from '../../../src/protocol/wire.js';
+import { bySet } from '../../support/sets.js';
 import { tempDir } from '../../support/tempDir.js';
-import { byTier, VARIANT } from '../../support/tier.js';
 import { waitFor } from '../../support/waitFor.js';
 import { orlop } from '../support/cli.js';
 import { fetchKeyCount, fetchMetric } from '../support/documents.js';
@@ -21,7 +21,7 @@ import type { TestServer } from '../support/server.js';
 import { stopClusters, TestCluster } from '../support/testCluster.js';
 
 const HOST = '127.0.0.1';
-const KEYS_PER_CASE = byTier({ ci: 10, nightly: 100 });
+const KEYS_PER_CASE = bySet({ ci: 10, nightly: 100 });
 const keyOf = (name: string): string => Buffer.alloc(32, name).toString('base64');
 const keysOf = (prefix: string): string[] =>
   Array.from({ length: KEYS_PER_CASE }, (_, n) => `${prefix}:${n}`);
@@ -144,7 +144,7 @@ async function waitForSameList(first: Client, second: Client, key: string): Prom
   });
 }
 
-describe('two clusters of three nodes', VARIANT, () => {
+describe('two clusters of three nodes @nightly', () => {
   const link = new PortForwarder();
   const [east, west] = [new Region('east'), new Region('west')];
   const settle = () => Promise.all([east.waitFor(SETTLED), west.waitFor(SETTLED)]);

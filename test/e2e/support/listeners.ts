@@ -1,4 +1,4 @@
-import { byTier } from '../../support/tier.js';
+import { bySet } from '../../support/sets.js';
 
 /**
  * Whether uws-pack has a binary for this Node. It is not probed, so that a binary that stops
@@ -32,14 +32,14 @@ const MOST = [
 const ALL = [...MOST, ...(HAS_NATIVE ? [configuration('native', 0)] : [])];
 
 /** `npm test` uses only the first configuration. */
-export const CONFIGURATIONS = byTier({ quick: ALL.slice(0, 1), ci: MOST, nightly: ALL });
+export const CONFIGURATIONS = bySet({ quick: ALL.slice(0, 1), ci: MOST, nightly: ALL });
 
 /** For suites about sockets: CI uses one configuration of each. */
-export const LISTENERS = byTier({
+export const LISTENERS = bySet({
   quick: ALL.slice(0, 1),
   ci: LISTENER_NAMES.map((listener) => configuration(listener, 2)),
   nightly: ALL,
 });
 
-/** For the other suites, which use all configurations only in the nightly tier. */
-export const SLOW_SUITE_LISTENERS = byTier({ ci: ALL.slice(0, 1), nightly: ALL });
+/** For the other suites, which use all configurations only in the nightly set. */
+export const SLOW_SUITE_LISTENERS = bySet({ ci: ALL.slice(0, 1), nightly: ALL });

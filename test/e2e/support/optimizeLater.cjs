@@ -1,4 +1,4 @@
-// Preloaded into the nodes of the CI tier on Node 20. They live for seconds, and would spend a
+// Preloaded into the nodes of plain CI on Node 20. They live for seconds, and would spend a
 // fifth of their CPU time on optimizing code that they then hardly run. With this, V8 optimizes a
 // function only after it has run 15 times as long as usual.
 //

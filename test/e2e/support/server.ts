@@ -3,7 +3,7 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { setTimeout as wait } from 'node:timers/promises';
 import { packageFile } from '../../../src/base/packageRoot.js';
-import { byTier } from '../../support/tier.js';
+import { bySet } from '../../support/sets.js';
 import type { ClientTls } from './certificates.js';
 import { httpRequest } from './httpRequest.js';
 
@@ -40,13 +40,13 @@ export interface TestServer {
 export const RPC_PORT_FLAGS = ['--grpc-port', '0', '--thrift-port', '0'] as const;
 
 /** Generous, to allow for heavily loaded machines. Nightly tests replay millions of edits. */
-const START_TIMEOUT_MS = byTier({ quick: 90_000, nightly: 360_000 });
+const START_TIMEOUT_MS = bySet({ quick: 90_000, nightly: 360_000 });
 const POLL_MS = 50;
 const MAIN = packageFile('dist', 'src', 'main.js');
-/** The default of `--threads`. `npm run test:versions` sets it. */
+/** The default of `--threads`. `scripts/testVersions.mjs` sets it. */
 export const THREADS = process.env.TEST_THREADS ?? '1';
 /** The major version of Node on which nodes optimize their code later than usual. */
-const OPTIMIZING_LATER = byTier({ quick: '', ci: '20', nightly: '' });
+const OPTIMIZING_LATER = bySet({ quick: '', ci: '20', nightly: '' });
 const NODE_FLAGS = process.versions.node.startsWith(`${OPTIMIZING_LATER}.`)
   ? ['--require', packageFile('test', 'e2e', 'support', 'optimizeLater.cjs')]
   : [];

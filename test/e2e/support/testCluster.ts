@@ -7,7 +7,7 @@
  */
 import { afterAll, beforeAll, expect, onTestFinished, TestRunner } from 'vitest';
 import type { MembersDocument } from '../../../src/protocol/http/clusterDocuments.js';
-import { byTier } from '../../support/tier.js';
+import { bySet } from '../../support/sets.js';
 import { waitFor } from '../../support/waitFor.js';
 import { startMember } from './cluster.js';
 import { type HttpOptions, httpRequest, NEAREST } from './httpRequest.js';
@@ -29,7 +29,7 @@ interface Options {
 type Arguments = [flags?: Flags, count?: number, options?: Options];
 
 /** CI gives only the first node an I/O thread: the others take a quarter less CPU time without. */
-const FURTHER_THREADS = byTier({ quick: THREADS, ci: '0', nightly: THREADS });
+const FURTHER_THREADS = bySet({ quick: THREADS, ci: '0', nightly: THREADS });
 
 const PLAIN_TEXT = { 'content-type': 'text/plain;charset=UTF-8' };
 

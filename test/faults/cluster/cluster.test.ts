@@ -1,60 +1,58 @@
-/** The short version of `npm run test:cluster`, and checks that the suite can fail. */
+/** The short version of `npm run faults -- cluster`, and checks that the suite can fail. */
 import { describe, expect, test } from 'vitest';
 import { seed } from '../../support/seed.js';
-import { byTier, VARIANT } from '../../support/tier.js';
+import { bySet } from '../../support/sets.js';
+import { withTitles } from '../suite.js';
 import { History } from './history.js';
 import { NoMasterOracle } from './noMaster.js';
 import { emptyResults, problemsOf } from './results.js';
-import { FULL_SCENARIOS, runScenario, SCENARIOS } from './scenarios/index.js';
+import { runScenario, SCENARIOS } from './scenarios/index.js';
 import { FencedCounter, problemsOfGrants } from './strong/fencedCounter.js';
 
-/**
- * These repeat another scenario: with a log, more often, without its last step, on two nodes, or
- * with settings that the simulator varies too.
- */
-const NIGHTLY = [
-  'kill-logged',
-  'deaths',
-  'join',
-  'strong-rolling-2',
-  'handover-diskless',
-  'handover-primary',
-  'handover-chain',
-  'queue-5',
-  'transports-5',
-  'many-nodes',
+/** A nightly scenario has a kind of fault that another one, or the simulator, has too. */
+const TITLES = [
+  'kill',
+  'partition',
+  'skew',
+  'broken-link',
+  'strong',
+  'kill-logged @nightly',
+  'kill-all @nightly',
+  'deaths @nightly',
+  'stop @nightly',
+  'short-cut @nightly',
+  'join @nightly',
+  'join-leave @nightly',
+  'rolling @nightly',
+  'handover @nightly',
+  'handover-diskless @nightly',
+  'handover-primary @nightly',
+  'handover-chain @nightly',
+  'queue @nightly',
+  'queue-5 @nightly',
+  'transports @nightly',
+  'transports-restart @nightly',
+  'transports-5 @nightly',
+  'info-burst @nightly',
+  'many-nodes @nightly',
+  'lock @nightly',
+  'strong-rolling @nightly',
+  'strong-rolling-2 @nightly',
+  'strong-replace @nightly',
+  'full @nightly',
+  'full-tier @nightly',
+  'full-regions @nightly',
 ];
-/** These have a kind of fault that another scenario or the simulator has too. */
-const VARIANTS = [
-  'join-leave',
-  'rolling',
-  'handover',
-  'kill-all',
-  'short-cut',
-  'stop',
-  'lock',
-  'queue',
-  'strong-rolling',
-  'strong-replace',
-  'transports',
-  'transports-restart',
-  'info-burst',
-];
-const scenarios = byTier({
-  ci: SCENARIOS.filter((it) => !NIGHTLY.includes(it.name) && !FULL_SCENARIOS.includes(it)),
-  nightly: SCENARIOS,
-});
 
-const pauseFactor = byTier({ ci: 3, nightly: 1 });
+const pauseFactor = bySet({ ci: 3, nightly: 1 });
 
-for (const scenario of scenarios) {
-  const options = VARIANTS.includes(scenario.name) ? VARIANT : {};
-  test(`a cluster keeps its guarantees: ${scenario.name}`, options, async () => {
+for (const [title, scenario] of withTitles(SCENARIOS, TITLES)) {
+  test(`a cluster keeps its guarantees: ${title}`, async () => {
     const amount = { seed, seconds: scenario.small, idleMachine: false, pauseFactor };
     const results = await runScenario(scenario, amount);
     if (results === undefined) return;
-    const reproduce = `npm run test:cluster -- --small --scenario ${scenario.name} --seed ${seed}`;
-    expect(results.problems, reproduce).toEqual([]);
+    const again = `npm run faults -- cluster --small --scenario ${scenario.name} --seed ${seed}`;
+    expect(results.problems, again).toEqual([]);
   });
 }
 

@@ -1,5 +1,5 @@
 /**
- * `npm run test:cluster -- [--json] [--scenario NAME] [--seconds N] [--small] [--seed N]
+ * `npm run faults -- cluster [--json] [--scenario NAME] [--seconds N] [--small] [--seed N]
  * [--history FILE]`
  *
  * Runs fault scenarios against a cluster of real nodes. Exits with 1 if a guarantee is violated.
@@ -12,7 +12,10 @@ import { type Outcome, type Print, runSuite, type SuiteFlags, suiteCommand } fro
 import type { Results } from './results.js';
 import { runScenario, SCENARIOS, type Scenario } from './scenarios/index.js';
 
-const flags = suiteCommand('test:cluster', 'Runs fault scenarios against a real cluster.')
+const flags = suiteCommand(
+  'npm run faults -- cluster',
+  'Runs fault scenarios against a real cluster.',
+)
   .option('--seconds <number>', 'override the duration of each scenario', positiveNumber)
   .option('--history <file>', 'write each operation on strong keys as a line of JSON')
   .parse()
@@ -54,7 +57,7 @@ async function runOne(scenario: Scenario, seed: number, print: Print): Promise<O
   for (const problem of results.problems) print(`  ${problem}`);
   const args = `--scenario ${name} --seconds ${seconds} --seed ${seed}`;
   const clean = results.problems.length === 0;
-  if (!clean) print(`  reproduce with: npm run test:cluster -- ${args}`);
+  if (!clean) print(`  reproduce with: npm run faults -- cluster ${args}`);
   return { result: resultOf(scenario, results, seed, seconds), clean };
 }
 

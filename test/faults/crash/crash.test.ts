@@ -1,10 +1,17 @@
-/** The short version of `npm run test:crash`, and checks that the suite can fail. */
+/** The short version of `npm run faults -- crash`, and checks that the suite can fail. */
 
 import { expect, test } from 'vitest';
 import { effort, seed } from '../../support/seed.js';
-import { byTier, VARIANT } from '../../support/tier.js';
+import { bySet } from '../../support/sets.js';
+import { withTitles } from '../suite.js';
 import { checkPrefix, emptyResults, KeyOracle, type Results, recordVerdict } from './oracle.js';
-import { isClean, type RunOptions, runScenario, SCENARIOS } from './scenarios/index.js';
+import {
+  isClean,
+  type RunOptions,
+  runScenario,
+  SCENARIOS,
+  type Scenario,
+} from './scenarios/index.js';
 import { simulatePowerLoss } from './scenarios/simulatedPowerLoss.js';
 
 /** The counts in CI, where they are more than 1. */
@@ -15,34 +22,43 @@ const CI_COUNTS: Readonly<Record<string, number>> = {
   'kill-encrypted': 2,
   'kill-tier': 2,
 };
-/** The share of each scenario's small count that the nightly tier runs. */
+/** The share of each scenario's small count that the nightly set runs. */
 const NIGHTLY_SHARE = 0.34;
 /** A prime, so that the sample does not fall in step with a repeating sequence of calls. */
-const stride = byTier({ ci: 23, nightly: 1 });
+const stride = bySet({ ci: 23, nightly: 1 });
 
-/** These repeat another scenario with other settings. */
-const NIGHTLY = ['kill-live-tier', 'power-everysec', 'power-never'];
-/** These have a kind of fault that another scenario has too. */
-const VARIANTS = ['kill-everysec', 'kill-encrypted', 'kill-at-calls'];
+/** A nightly scenario has a kind of fault that another one has too. */
+const TITLES = [
+  'torn',
+  'device',
+  'off-at-calls',
+  'outgrown',
+  'kill-always',
+  'kill-tier',
+  'kill-live',
+  'error-at-calls',
+  'power-always',
+  'kill-everysec @nightly',
+  'kill-encrypted @nightly',
+  'kill-at-calls @nightly',
+  'kill-live-tier @nightly',
+  'power-everysec @nightly',
+  'power-never @nightly',
+];
 
-const scenarios = byTier({
-  ci: SCENARIOS.filter(({ name }) => !NIGHTLY.includes(name)),
-  nightly: SCENARIOS,
-}).map((scenario) => {
-  const nightly = Math.max(scenario.minCount ?? 1, scenario.small * NIGHTLY_SHARE);
-  return { ...scenario, count: byTier({ ci: CI_COUNTS[scenario.name] ?? 1, nightly }) };
-});
+function countOf({ name, minCount = 1, small }: Scenario): number {
+  const nightly = Math.max(minCount, small * NIGHTLY_SHARE);
+  return Math.ceil(effort * bySet({ ci: CI_COUNTS[name] ?? 1, nightly }));
+}
 
-/** The nightly tier restarts a node a hundred times in one test. */
-const LIMIT = { timeout: byTier({ ci: 600_000, nightly: 1_800_000 }) };
+/** The nightly set restarts a node a hundred times in one test. */
+const LIMIT = { timeout: bySet({ ci: 600_000, nightly: 1_800_000 }) };
 
-for (const scenario of scenarios) {
-  const options = { ...LIMIT, ...(VARIANTS.includes(scenario.name) && VARIANT) };
-  test(`the data log survives ${scenario.name}`, options, async () => {
-    const count = Math.ceil(scenario.count * effort);
-    const results = await runScenario(scenario, { seed, count, stride });
+for (const [title, scenario] of withTitles(SCENARIOS, TITLES)) {
+  test(`the data log survives ${title}`, LIMIT, async () => {
+    const results = await runScenario(scenario, { seed, count: countOf(scenario), stride });
     if (results === undefined) return;
-    const again = `npm run test:crash -- --scenario ${scenario.name} --small --seed ${seed}`;
+    const again = `npm run faults -- crash --scenario ${scenario.name} --small --seed ${seed}`;
     const problems = results.problems.slice(0, 20).join('\n');
     expect(isClean(results), `${problems}\nreproduce with: ${again}`).toBe(true);
   });

@@ -1,5 +1,5 @@
 /**
- * `npm run test:crash -- [--json] [--scenario NAME] [--count N] [--small] [--seed N]`
+ * `npm run faults -- crash [--json] [--scenario NAME] [--count N] [--small] [--seed N]`
  *
  * Runs crash recovery scenarios against the data log. Exits with 1 if any data is lost.
  */
@@ -10,7 +10,10 @@ import { isClean, runScenario, SCENARIOS, type Scenario } from './scenarios/inde
 
 const PROBLEMS_SHOWN = 20;
 
-const flags = suiteCommand('test:crash', 'Runs crash recovery scenarios against the data log.')
+const flags = suiteCommand(
+  'npm run faults -- crash',
+  'Runs crash recovery scenarios against the data log.',
+)
   .option('--count <number>', 'override the number of faults per scenario', positiveInteger)
   .parse()
   .opts<SuiteFlags & { readonly count?: number }>();
@@ -41,7 +44,7 @@ async function runOne(scenario: Scenario, seed: number, print: Print): Promise<O
   for (const problem of results.problems.slice(0, PROBLEMS_SHOWN)) print(`  ${problem}`);
   const clean = isClean(results);
   const args = `--scenario ${name} --count ${count} --seed ${seed}`;
-  if (!clean) print(`  reproduce with: npm run test:crash -- ${args}`);
+  if (!clean) print(`  reproduce with: npm run faults -- crash ${args}`);
   return { result, clean };
 }
 

@@ -1,5 +1,6 @@
 /**
- * `npm run test:soak -- [--minutes N] [--seed N] [--light] [--full] [--bail] [--memory-limit MIB]`
+ * `npm run faults -- soak [--minutes N] [--seed N] [--light] [--full] [--bail]
+ * [--memory-limit MIB]`
  *
  * Exits with 1 if a guarantee is violated.
  */
@@ -18,7 +19,7 @@ import { LIGHT_TICK_MS, runSoak } from './soak.js';
 
 const FULL_TICK_MS = 200;
 
-const command = new Command('test:soak')
+const command = new Command('npm run faults -- soak')
   .description('Runs every workload and every fault at once against a real cluster.')
   .option(
     '--minutes <number>',

@@ -1,5 +1,5 @@
 /**
- * A worker of `coreTransfers.test.ts` in `test/stress`. It moves money between accounts, checks
+ * A worker of `coreTransfers.nightly.test.ts`. It moves money between accounts, checks
  * that readers see whole transfers, and floods another database to keep the memory full.
  */
 import assert from 'node:assert/strict';

@@ -6,7 +6,7 @@ import { expect, test } from 'vitest';
 import { POLICIES } from '../../../src/config/config.js';
 import { describeBuilds, type Open, openReplicated } from '../../support/builds.js';
 import { MIB, type Rig } from '../../support/rig.js';
-import { byTier } from '../../support/tier.js';
+import { bySet } from '../../support/sets.js';
 import { FLAG, OP, STATUS } from '../../support/wire.js';
 
 const PEEK = FLAG.PEEK | FLAG.WITH_META | FLAG.NO_VALUE;
@@ -43,7 +43,7 @@ function churn(rig: Rig, name: string, count: number, deletes: boolean): Set<num
   return statuses;
 }
 
-const policies = byTier({ quick: POLICIES.slice(0, 1), nightly: [...POLICIES] });
+const policies = bySet({ quick: POLICIES.slice(0, 1), nightly: [...POLICIES] });
 
 describeBuilds('delete tombstones', (open) => {
   test.each(policies)('are evicted when they are many (%s)', (policy) => {

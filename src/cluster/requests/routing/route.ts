@@ -2,7 +2,7 @@
  * Decides where a request runs, by the rules of `cacheRouting.ts` or `durableRouting.ts`.
  *
  * The fast paths have no rules of their own. They read `routeTable.ts`, which caches these
- * decisions. `route.slow.test.ts` checks in generated cluster states that no entry is outdated.
+ * decisions. `route.ci.test.ts` checks in generated cluster states that no entry is outdated.
  */
 import {
   type Route,

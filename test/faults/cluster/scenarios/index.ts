@@ -92,7 +92,7 @@ function transports(name: string, count: number, ...kinds: Round[]): Scenario {
 }
 
 /** These have one size. */
-export const FULL_SCENARIOS: readonly Scenario[] = [
+const FULL_SCENARIOS: readonly Scenario[] = [
   { name: 'full', run: onCluster(FULL, changeFullCluster) },
   { name: 'full-tier', run: onCluster(FULL_TIER, restartFullTiers) },
   { name: 'full-regions', run: onCluster(FULL_REGIONS, restartFullRegion, 1) },

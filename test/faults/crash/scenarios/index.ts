@@ -24,7 +24,7 @@ export interface Scenario {
   /** The count in CI (`small`) and before a release (`large`). */
   readonly small: number;
   readonly large: number;
-  /** The minimum count in the nightly tier. Default: 1. */
+  /** The minimum count in the nightly set. Default: 1. */
   readonly minCount?: number;
   readonly run: (amount: RunOptions) => Promise<Results>;
   /** The reason this machine cannot run the scenario, or undefined. */

@@ -1,4 +1,4 @@
-/** The strong workloads of `test:cluster`, over each protocol that has strong keys. */
+/** The strong workloads of the cluster suite, over each protocol that has strong keys. */
 import type { Client } from '../../../../src/client/index.js';
 import { commandsOf } from '../../../support/keyValueModel.js';
 import type { Operation } from '../../../support/linearizability.js';

@@ -16,7 +16,7 @@ export interface Context {
   readonly random: Random;
   readonly progress: Progress;
   readonly report: Report;
-  /** Of the workloads and checks that `test:cluster` has too. */
+  /** Of the workloads and checks that the cluster suite has too. */
   readonly results: Results;
 }
 
