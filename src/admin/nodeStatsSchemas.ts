@@ -52,8 +52,8 @@ const NODE_STATS = z.object({
   /** Both are from the latest sample of the history, and absent before the first. */
   requestsPerSecond: lenient(count),
   cpuPercent: lenient(count),
-  /** For each peer, the age of the oldest write that it has not acknowledged. */
-  lags: lenient(listOf(z.object({ id: z.string(), ageMs: count }))),
+  /** See `PeerLag`. */
+  lags: lenient(listOf(z.object({ id: z.string(), ageMs: count, isBehind: lenient(z.boolean()) }))),
   /** How a wrong clock currently impairs the node, if it does. */
   clockIssue: lenient(z.string()),
   /** See `linkIssuesOf`. */

@@ -8,6 +8,7 @@ import { percentOf, timeLeftSuffix, type WorkProgress } from '../base/progressMe
 import { slotOfDatabase } from '../base/slot.js';
 import { durableIssues } from '../cluster/durable/durableStatus.js';
 import type { GossipMember } from '../cluster/membership/member.js';
+import { MAX_STALL_MS } from '../cluster/replication/flowControl.js';
 import { SAFETY_SETTINGS } from '../config/runningSettings.js';
 import type { ConsistencyLevel } from '../protocol/consistencyLevel.js';
 import { distinctKeys } from '../protocol/distinctKeys.js';
@@ -304,10 +305,12 @@ function ignoredWarnings({ stats }: StatusSources): string[] {
   });
 }
 
-/** Members that are up, and have not got the writes of another one for long. */
+/** Members that are up, and lack another one's writes for long, or no longer delay its answers. */
 function lagIssues(sources: StatusSources, { isUp }: Availability): string[] {
+  const lags = [...sources.stats.values()].flatMap(({ lags = [] }) => lags);
+  const behind = lags.filter(({ isBehind, ageMs }) => isBehind && ageMs >= MAX_STALL_MS);
   return [...lagsMsOf(sources)]
-    .filter(([id, ms]) => ms > LAG_THRESHOLD_MS && isUp(id))
+    .filter(([id, ms]) => (ms > LAG_THRESHOLD_MS || behind.some((it) => it.id === id)) && isUp(id))
     .map(([id, ms]) => `${id} lacks writes that are ${Math.round(ms / 1000)} s old`);
 }
 

@@ -335,7 +335,7 @@ export class AdminService {
       memoryLimitBytes: store.memory.storeBytes,
       requestsPerSecond: latest?.requests,
       cpuPercent: latest?.cpu_percent,
-      lags: data?.replicator.lags().map(({ id, ageMs }) => ({ id, ageMs })),
+      lags: data?.replicator.lags().map(({ id, ageMs, isBehind }) => ({ id, ageMs, isBehind })),
       recovering: clocks && cluster && isBehind(clocks.replicaState),
       catchUp: data?.repairs.operations.progress.of('catchUp'),
       migration: data?.repairs.operations.progress.of('migration'),

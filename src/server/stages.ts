@@ -147,7 +147,7 @@ export function buildPipeline(deps: StagesDeps): Pipeline {
   const wakeReplicator = (): void => {
     feeds ??= deps.store.openFeeds(lane.index, 'peers');
     if (feeds.some(({ pendingBytes }) => pendingBytes > 0))
-      cluster?.progress.wakeups.wakeIfAsleep();
+      cluster?.progress.wakeups.reportFullFeed();
   };
   const pipeline = new Pipeline({ ...deps, wakeReplicator: cluster && wakeReplicator });
   if (log && deps.tier)

@@ -72,8 +72,14 @@ const isDirect = (socket: Socket, descriptor: number): boolean =>
 /**
  * Writes `parts` in order with the socket's other writes. They may be reused afterwards: only what
  * the kernel does not take at once is copied. `descriptor` is that of `descriptorOf(socket)`.
+ * Returns true if the kernel has all of them. Otherwise `onSent` is called once it has.
  */
-export function writeDirectly(socket: Socket, descriptor: number, parts: readonly Uint8Array[]) {
+export function writeDirectly(
+  socket: Socket,
+  descriptor: number,
+  parts: readonly Uint8Array[],
+  onSent?: () => void,
+): boolean {
   let written = 0;
   try {
     if (isDirect(socket, descriptor)) written = writevSync(descriptor, parts);
@@ -85,18 +91,20 @@ export function writeDirectly(socket: Socket, descriptor: number, parts: readonl
     if (written < part.length) rest = [...(rest ?? []), part.subarray(Math.max(0, written))];
     written -= part.length;
   }
-  if (rest !== undefined) writeCopy(socket, rest);
+  if (rest !== undefined) writeCopy(socket, rest, onSent);
+  return rest === undefined;
 }
 
-function writeCopy(socket: Socket, parts: readonly Uint8Array[]): void {
+function writeCopy(socket: Socket, parts: readonly Uint8Array[], onSent?: () => void): void {
   const bytes = parts.reduce((sum, { length }) => sum + length, 0);
-  if (bytes < MIN_SPARE_BYTES) {
-    socket.write(Buffer.concat(parts, bytes));
-    return;
-  }
-  const copy = spareWriters.take(bytes);
-  for (const part of parts) copy.data(part);
-  socket.write(copy.frame(), (error) => error ?? spareWriters.release(copy));
+  const copy = bytes < MIN_SPARE_BYTES ? undefined : spareWriters.take(bytes);
+  for (const part of parts) copy?.data(part);
+  socket.write(copy?.frame() ?? Buffer.concat(parts, bytes), (error) => {
+    if (error) return;
+    if (copy !== undefined) spareWriters.release(copy);
+    // Node reports no error for a write that the end of its socket has cancelled.
+    if (!socket.destroyed) onSent?.();
+  });
 }
 
 /** Writes the first `length` bytes without blocking, and returns how many the kernel has taken. */

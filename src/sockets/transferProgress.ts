@@ -14,6 +14,7 @@ export function inputSteps(receivedBytes: number): number {
 
 interface Handle {
   readonly writeQueueSize?: number;
+  readonly bytesWritten?: number;
   /** The TCP handle beneath that of TLS. */
   readonly _parent?: Handle;
 }
@@ -23,6 +24,15 @@ interface Handle {
  * decrease before the write is complete.
  */
 export function unwrittenBytes(socket: Socket): number {
+  return tcpHandleOf(socket)?.writeQueueSize ?? 0;
+}
+
+/** The bytes that the kernel has taken from the stream, also of a write that is not complete. */
+export function writtenBytes(socket: Socket): number {
+  return (tcpHandleOf(socket)?.bytesWritten ?? 0) - unwrittenBytes(socket);
+}
+
+function tcpHandleOf(socket: Socket): Handle | undefined {
   const { _handle } = socket as Socket & { readonly _handle?: Handle | null };
-  return (_handle?._parent ?? _handle)?.writeQueueSize ?? 0;
+  return _handle?._parent ?? _handle ?? undefined;
 }

@@ -521,6 +521,20 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
     replace: 'existing.version <= hint.version',
     description: 'the older of two hints for a key is kept',
   },
+  'answer-before-socket': {
+    scenario: 'sending',
+    file: 'src/cluster/replication/directStream.js',
+    find: 'if (!this.#isDelayed(turn.number)) return true;',
+    replace: 'return true;',
+    description: "a write is answered while it is in the buffer of its thread's socket",
+  },
+  'answer-before-fan-out': {
+    scenario: 'sending',
+    file: 'src/cluster/replication/fanOut.js',
+    find: 'if (!flow.whenSent(onSent)) awaited++;',
+    replace: ';',
+    description: "a write is answered while it is in the fan-out's queue",
+  },
   'partial-fan-out': {
     scenario: 'replication',
     file: 'src/cluster/replication/fanOut.js',

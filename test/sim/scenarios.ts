@@ -18,6 +18,7 @@ import { runRenewals } from './renewalsScenario.js';
 import { runReplaced } from './replacedScenario.js';
 import { runReplication } from './replicationScenario.js';
 import type { Report } from './report.js';
+import { runSending } from './sendingScenario.js';
 import { runSiblings } from './siblingsScenario.js';
 import { runStale } from './staleScenario.js';
 import { runStrongCases } from './strongCases.js';
@@ -41,6 +42,7 @@ const SCENARIOS: Readonly<Record<string, Scenario>> = {
   relay: runRelay,
   handover: runHandover,
   crash: runCrash,
+  sending: runSending,
   queue: runQueue,
   damage: runDamage,
   links: runLinks,

@@ -16,6 +16,7 @@ import { firstTopology, member } from '../unit/cluster/support/clusters.js';
 import { Cluster, configFor, type NodeOptions } from './cluster.js';
 import type { FullNode } from './fullNode.js';
 import type { Host } from './host.js';
+import type { SocketModel } from './sendBuffer.js';
 import { World } from './world.js';
 
 export const SECOND_MS = 1_000;
@@ -30,6 +31,7 @@ const OUTBOX_LIMITS = { window: 8 * 1024, capacity: 32 * 1024 };
 export interface ScriptedOptions {
   readonly world?: World;
   readonly flags?: Flags;
+  readonly sockets?: SocketModel;
   /** The zone of each node, by id. */
   readonly zones?: Readonly<Record<string, string>>;
   /** Returns the options of a node's first start. */
@@ -66,6 +68,7 @@ export class ScriptedCluster extends Cluster {
     const hosts = [...ids].map((id) => world.hosts.get(id) ?? world.addHost(id));
     super(world, flags);
     this.#flags = flags;
+    this.tcp.sockets = options.sockets;
     const { strategy, replicas } = this.config.cluster;
     const members = hosts.map((host) => memberOn(host, zones[host.id]));
     // A node in the first version would assume that it has lost nothing, even after a wipe.

@@ -22,6 +22,7 @@ const SEEDS: Readonly<Record<string, number>> = {
   relay: bySet({ ci: 2, nightly: 100 }),
   handover: bySet({ ci: 3, nightly: 100 }),
   crash: bySet({ ci: 2, nightly: 100 }),
+  sending: bySet({ ci: 12, nightly: 400 }),
   queue: bySet({ ci: 2, nightly: 500 }),
   damage: bySet({ ci: 3, nightly: 100 }),
   links: bySet({ ci: 1, nightly: 100 }),

@@ -2,7 +2,7 @@
  * Simulated peer links that behave like the WebSockets of a real node. A connection delivers its
  * messages in order and without gaps. A cut delays them until it heals or the connection times out,
  * and the connections of a killed process are reset. A frozen host is as silent as one that is cut
- * off.
+ * off. The sockets take every write whole, unless a test gives them a `SocketModel`.
  */
 
 import type { Timer } from '../../src/base/timers.js';
@@ -12,6 +12,7 @@ import { OP_CONTROL, REQUEST_OPCODE_AT, RESPONSE_OPCODE_AT } from '../../src/pro
 import type { Host } from './host.js';
 import { addressOf } from './memberNode.js';
 import { SMALL_PACKET_BYTES } from './network.js';
+import { SendBuffer, type SocketModel } from './sendBuffer.js';
 import type { World } from './world.js';
 
 const RETRANSMIT_MS = 200;
@@ -86,6 +87,7 @@ interface Connection {
   readonly accepted: AcceptedConnection;
   readonly requests: Pipe;
   readonly responses: Pipe;
+  readonly buffer: SendBuffer | undefined;
 }
 
 /** The listeners and links of all hosts. */
@@ -93,6 +95,8 @@ export class TcpNetwork {
   readonly world: World;
   /** The size of all requests and responses so far, without the padded probes of control links. */
   sentBytes = 0;
+  /** For the connections that are opened from now on. */
+  sockets: SocketModel | undefined;
   readonly #listeners = new Map<string, PeerListener>();
   readonly #links = new Set<TcpLink>();
 
@@ -139,7 +143,7 @@ export class TcpNetwork {
     for (const link of this.#links) {
       if (link.host !== host) link.onDeathOf(host);
       else {
-        link.stop();
+        link.onOwnDeath();
         this.#links.delete(link);
       }
     }
@@ -188,7 +192,9 @@ class TcpLink implements Link {
     const respond = (bytes: Uint8Array): void =>
       responses.send(() => this.#receive(connection, bytes), bytes.length);
     const accepted = listener.accept(respond, this.#deps.name);
-    const connection = { listener, accepted, requests, responses };
+    const { sockets } = network;
+    const buffer = sockets && new SendBuffer(sockets, this.host.timers, requests);
+    const connection = { listener, accepted, requests, responses, buffer };
     this.#connection = connection;
     const { runId } = listener.host;
     requests.send(() => responses.send(() => this.#onUp(connection, runId)));
@@ -209,8 +215,32 @@ class TcpLink implements Link {
       const bytes = Uint8Array.from(frame);
       this.#network.world.trace.bytes(bytes);
       if (bytes[REQUEST_OPCODE_AT] !== OP_CONTROL) this.#network.sentBytes += bytes.length;
-      connection.requests.send(() => connection.accepted.receive(bytes), bytes.length);
+      const { buffer, requests, accepted } = connection;
+      (buffer ?? requests).send(() => accepted.receive(bytes), bytes.length);
     }, runId);
+  }
+
+  get unsentBytes(): number {
+    return this.#connection?.buffer?.unsentBytes ?? 0;
+  }
+
+  get writtenBytes(): number {
+    return this.#connection?.buffer?.writtenBytes ?? 0;
+  }
+
+  whenSent(done: () => void): boolean {
+    return this.#connection !== undefined && (this.#connection.buffer?.whenSent(done) ?? true);
+  }
+
+  /** A kernel goes on sending what it has taken. Without a `SocketModel`, it dies too. */
+  onOwnDeath(): void {
+    const connection = this.#connection;
+    if (connection?.buffer !== undefined) {
+      this.#connection = undefined;
+      connection.buffer.close();
+      connection.requests.send(() => connection.accepted.close());
+    }
+    this.stop();
   }
 
   #receive(connection: Connection, bytes: Uint8Array): void {
@@ -241,6 +271,7 @@ class TcpLink implements Link {
     if (connection === undefined) return;
     this.#connection = undefined;
     this.#timer?.cancel();
+    connection.buffer?.close();
     connection.requests.clear();
     connection.responses.clear();
     connection.accepted.close();

@@ -3,6 +3,7 @@
  * responses that the peer owes.
  */
 
+import { Fifo } from '../../base/fifo.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { FIRST_ERROR, STATUS } from '../../protocol/status.js';
@@ -19,6 +20,8 @@ export interface DirectLinkDeps
   extends Pick<ForwarderDeps, 'timers' | 'random' | 'credentials' | 'makeLink'> {
   readonly view: ClusterView;
   readonly progress: Pick<ReplicationProgress, 'peers'>;
+  /** The kernel has taken a frame that it did not take at once. */
+  readonly onSent: () => void;
   /** The peer has responded, and has applied all of those writes. */
   readonly onApplied: () => void;
   /** The peer has refused a write, or the responses that it owed will not come. */
@@ -51,6 +54,10 @@ export class DirectLink {
   count = 0;
   /** Until the peer has acknowledged this round, it may lack writes that the link has not sent. */
   gapRound: number | undefined;
+  /** Set if the socket has been too slow for an answer to wait for, until it has sent all. */
+  isStalled = false;
+  /** The turn of each frame that the kernel has yet to take, oldest first. */
+  #unsent = new Fifo<number>();
   /** The turns with responses due, oldest first. */
   #owed: { readonly turn: Turn; responses: number }[] = [];
   /** The last turn whose responses the peer was asked to send at once. */
@@ -83,6 +90,8 @@ export class DirectLink {
         const wasUp = this.#send !== undefined;
         this.#send = undefined;
         this.#owed = [];
+        this.#unsent = new Fifo();
+        this.isStalled = false;
         if (wasUp) deps.onFailure();
       },
     });
@@ -98,8 +107,21 @@ export class DirectLink {
   }
 
   get isSlow(): boolean {
-    return this.unsentBytes > UNSENT_FACTOR * this.#keptBytes;
+    return this.isStalled || this.unsentBytes > UNSENT_FACTOR * this.#keptBytes;
   }
+
+  /** Whether the answers of a turn have to wait for this link's socket. */
+  delays(turn: number): boolean {
+    const oldest = this.#unsent.at(0);
+    if (oldest === undefined || oldest > turn || this.isStalled) return false;
+    return !this.#deps.progress.peers.isBehind(this.member.id);
+  }
+
+  readonly #onSent = (): void => {
+    this.#unsent.shift();
+    this.isStalled &&= this.#unsent.length > 0;
+    this.#deps.onSent();
+  };
 
   /** The oldest turn that the peer has not answered completely. */
   get oldestOwed(): Turn | undefined {
@@ -135,6 +157,8 @@ export class DirectLink {
       else this.#owed.push({ turn, responses });
     }
     send?.(frame.frame());
+    if (send !== undefined && this.#link.whenSent?.(this.#onSent) === false)
+      this.#unsent.push(turn.number);
     frame.clear(this.#keptBytes);
     this.count = 0;
     return send !== undefined;

@@ -12,11 +12,15 @@
  * *leaves* the records so far to the fan-out, and confirms no later one until that has taken them.
  * A merge may arrive any number of times, so sending one twice does no harm.
  *
+ * An answer waits until the kernel has its write for every owner that keeps up. If a socket is slow
+ * to take it, or fails, the answer waits for the fan-out instead, which limits that wait.
+ *
  * A write at `quorum` or `all` takes the same way, and its thread counts the responses itself.
  */
 
 import { databaseOf, isInMask } from '../../base/databases.js';
 import { ignore } from '../../base/ignore.js';
+import type { Timer } from '../../base/timers.js';
 import type { Confirm } from '../../pipeline/stage.js';
 import type { WriteSink } from '../../pipeline/stages/handOver.js';
 import { STATUS } from '../../protocol/status.js';
@@ -35,7 +39,7 @@ import { OwnerRoutes } from './ownerRoutes.js';
 import { ProgressPoller } from './progressPoller.js';
 import { encodeReplicatedWrite } from './replicatedWrite.js';
 
-export type DirectLinks = Omit<DirectLinkDeps, 'view' | 'progress' | 'onApplied' | 'onFailure'>;
+export type DirectLinks = Pick<DirectLinkDeps, 'timers' | 'random' | 'credentials' | 'makeLink'>;
 
 export interface DirectStreamDeps
   extends Pick<NodeContext, 'clock' | 'timers' | 'view' | 'progress'> {
@@ -57,6 +61,16 @@ export interface DirectOptions {
 
 /** A larger record would make every thread's buffers as large. */
 const MAX_RECORD_BYTES = 4 * DIRECT_FRAME_BYTES;
+/** A socket counts as stalled once it has delayed an answer for between one and two such times. */
+const STALL_CHECK_MS = 100;
+
+/** The answers of a turn, whose writes have not left the process. */
+interface Wait {
+  readonly turn: number;
+  /** The end of the turn's records in each feed. */
+  readonly positions: readonly number[];
+  readonly done: Confirm;
+}
 
 export class DirectStream implements WriteSink {
   /** Called when `hasApplied` may have changed. */
@@ -72,16 +86,22 @@ export class DirectStream implements WriteSink {
   /** The positions that were last left to the fan-out, until it has taken them. */
   #left: readonly number[] | undefined;
   readonly #poller: ProgressPoller;
-  readonly #waiters: { readonly positions: readonly number[]; readonly done: Confirm }[] = [];
+  /** Oldest first. Those of the turns before `#firstOwnTurn` wait for the fan-out. */
+  readonly #waits: Wait[] = [];
+  /** The turns from this one on need only this thread's sockets. */
+  #firstOwnTurn = 0;
+  #stallTimer: Timer | undefined;
   /** The owners that the current turn has skipped. */
   readonly #missed = new Set<DirectLink>();
   #needsFanOut = false;
+  /** Whether the current turn has sent an edit to an owner that may lack the writes before it. */
+  #mayOvertake = false;
 
   constructor(deps: DirectStreamDeps) {
     const { view } = deps;
     this.#deps = deps;
     this.#routes = new OwnerRoutes(view, (ids) => this.#linksTo(ids));
-    this.#poller = new ProgressPoller({ ...deps, poll: () => this.#releaseWaiters() });
+    this.#poller = new ProgressPoller({ ...deps, poll: () => this.#releaseWaits() });
     view.onTopology(() => this.#onTopology());
   }
 
@@ -108,7 +128,8 @@ export class DirectStream implements WriteSink {
       this.#confirm();
       this.onApplied();
     };
-    const deps = { ...direct.links, view, progress, onApplied, onFailure: () => this.#giveUp() };
+    const events = { onApplied, onSent: this.#releaseWaits, onFailure: () => this.#giveUp() };
+    const deps = { ...direct.links, view, progress, ...events };
     return view.peers
       .filter(({ id }) => ids.includes(id))
       .map((member) => {
@@ -127,7 +148,7 @@ export class DirectStream implements WriteSink {
       this.#giveUp();
       return true;
     }
-    this.#needsFanOut = false;
+    this.#needsFanOut = this.#mayOvertake = false;
     this.#skipReleased();
     const turn = this.#beginTurn();
     const nowMs = this.#deps.clock.nowMs();
@@ -138,15 +159,36 @@ export class DirectStream implements WriteSink {
       this.#markGaps(this.#missed);
       this.#missed.clear();
     }
-    if (this.#needsFanOut) return this.#awaitFanOut(this.#positions(), done);
-    if (lacksOwner) {
-      this.#leave();
-      progress.wakeups.wakeIfAsleep();
-      return true;
+    if (this.#needsFanOut || this.#mayOvertake) {
+      if (this.#needsFanOut) this.#markGaps();
+      this.#waits.push({ turn: turn.number, positions: this.#positions(), done });
+      this.#passToFanOut();
+      return false;
     }
-    if (this.#oldestOwed() === undefined) this.#confirm();
-    if (progress.shares.readsAll) progress.wakeups.wakeIfAsleep();
-    return true;
+    if (lacksOwner) this.#leave();
+    else if (this.#oldestOwed() === undefined) this.#confirm();
+    if (lacksOwner || progress.shares.readsAll) progress.wakeups.wakeIfAsleep();
+    if (!this.#isDelayed(turn.number)) return true;
+    this.#waits.push({ turn: turn.number, positions: this.#positions(), done });
+    this.#watchForStall(turn.number);
+    return false;
+  }
+
+  #isDelayed(turn: number): boolean {
+    for (const link of this.#links.values()) if (link.delays(turn)) return true;
+    return false;
+  }
+
+  /** The timer is left to run out, because under TLS nearly every turn waits for a moment. */
+  #watchForStall(turn: number): void {
+    this.#stallTimer ??= this.#deps.timers.after(STALL_CHECK_MS, () => {
+      this.#stallTimer = undefined;
+      const stalled = [...this.#links.values()].filter((link) => link.delays(turn));
+      for (const link of stalled) link.isStalled = true;
+      if (stalled.length > 0) this.#giveUp();
+      // The owner that delayed them may have fallen behind.
+      else if (this.#releaseWaits()) this.#watchForStall(this.#turns - 1);
+    });
   }
 
   /**
@@ -213,7 +255,7 @@ export class DirectStream implements WriteSink {
       if (!feed.skipReleased()) continue;
       hasSkipped = true;
       // The fan-out frees records just before it sends them.
-      this.#needsFanOut ||= !hasReached(progress.shares.takenOf(firstFeedIndex + n), feed.position);
+      this.#needsFanOut ||= !hasReached(progress.shares.sentOf(firstFeedIndex + n), feed.position);
     }
     if (hasSkipped) this.#markGaps();
   }
@@ -241,12 +283,15 @@ export class DirectStream implements WriteSink {
   }
 
   #put(link: DirectLink, feed: FeedReader, turn: Turn, nowMs: number): void {
+    const { peers } = this.#deps.progress;
     if (!link.isUp || (link.count === 0 && link.isSlow)) {
-      // If the fan-out has a connection, it can still send the write before its answer.
-      this.#needsFanOut ||= !link.isUp && this.#deps.progress.peers.canAcknowledge(link.member.id);
+      // The fan-out has another connection, and may still send the write before its answer.
+      this.#needsFanOut ||= peers.keepsUp(link.member.id);
       this.#missed.add(link);
       return;
     }
+    if (feed.kind === 'edit' && this.#hasGap(link))
+      this.#mayOvertake ||= peers.keepsUp(link.member.id);
     const frame = link.open(this.#currentFence(), turn);
     encodeReplicatedWrite(frame, idOf(turn), feed, nowMs);
     link.count++;
@@ -308,28 +353,37 @@ export class DirectStream implements WriteSink {
 
   #giveUp(): void {
     this.#markGaps();
-    this.#leave();
-    this.#deps.progress.wakeups.wakeReplicator();
+    this.#passToFanOut();
   }
 
-  #awaitFanOut(positions: readonly number[], done: Confirm): false {
-    this.#giveUp();
-    // The poller checks at once, and `done` must not be called from here.
-    if (this.#waiters.push({ positions, done }) === 1)
-      this.#deps.timers.soon(() => this.#poller.start());
-    return false;
+  /** Has the fan-out send the records so far at once, and their answers wait for it. */
+  #passToFanOut(): void {
+    const { progress, timers } = this.#deps;
+    this.#leave();
+    this.#firstOwnTurn = this.#turns;
+    progress.wakeups.wakeReplicator();
+    // The poller checks at once, and no wait may end during the `flush` that begins it.
+    if (this.#waits.length > 0) timers.soon(() => this.#poller.start());
   }
 
   /** Returns true if some answers still wait. */
-  #releaseWaiters(): boolean {
-    const { shares } = this.#deps.progress;
-    const waiters = this.#waiters;
-    const open = waiters.findIndex(({ positions }) => shares.isOpen && !this.#isTaken(positions));
-    for (const { done } of waiters.splice(0, open < 0 ? waiters.length : open)) done(STATUS.OK);
-    return waiters.length > 0;
+  readonly #releaseWaits = (): boolean => {
+    const waits = this.#waits;
+    while (waits[0] !== undefined && this.#hasLeft(waits[0])) waits.shift()?.done(STATUS.OK);
+    return waits.length > 0;
+  };
+
+  #hasLeft({ turn, positions }: Wait): boolean {
+    if (turn >= this.#firstOwnTurn) return !this.#isDelayed(turn);
+    const { progress, firstFeedIndex } = this.#deps;
+    const { shares } = progress;
+    const isSent = (it: number, n: number): boolean =>
+      hasReached(shares.sentOf(firstFeedIndex + n), it);
+    return !shares.isOpen || positions.every(isSent);
   }
 
   stop(): void {
+    this.#stallTimer?.cancel();
     this.#poller.stop();
     for (const link of this.#links.values()) link.stop();
   }

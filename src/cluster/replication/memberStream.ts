@@ -40,7 +40,7 @@ export abstract class MemberStream {
   readonly hintDispatcher: HintDispatcher;
   readonly #deps: MemberStreamDeps;
   readonly #ackTimeoutMs: number;
-  readonly #link: Link;
+  protected readonly link: Link;
   /** When the member last responded or had nothing outstanding. */
   #lastResponseMs: number;
   protected isStopped = false;
@@ -55,7 +55,7 @@ export abstract class MemberStream {
       ...options.sender,
       clock,
       sendLocal,
-      unsentBytes: () => this.#link.unsentBytes,
+      unsentBytes: () => this.link.unsentBytes,
       onDropped: (frames) => {
         this.hintDispatcher.abandonBatch();
         this.onDropped(frames);
@@ -70,7 +70,7 @@ export abstract class MemberStream {
       clocks,
       requestRepair: (callback) => this.requestRepair(callback),
     });
-    this.#link = options.makeLink({
+    this.link = options.makeLink({
       ...deps,
       ...options.link,
       name: options.link.name + STREAM_SUFFIX,
@@ -104,7 +104,7 @@ export abstract class MemberStream {
 
   protected dropLinkIfUnresponsive(nowMs: number): void {
     if (this.sender.idle || !this.up) this.#lastResponseMs = nowMs;
-    else if (nowMs - this.#lastResponseMs > this.#ackTimeoutMs) this.#link.drop();
+    else if (nowMs - this.#lastResponseMs > this.#ackTimeoutMs) this.link.drop();
   }
 
   /** Unacknowledged writes, including hints, but not those that are left to a repair or resync. */
@@ -120,19 +120,19 @@ export abstract class MemberStream {
 
   /** See `Link.silentMs`. */
   protected get silentMs(): number {
-    return this.#link.silentMs ?? 0;
+    return this.link.silentMs ?? 0;
   }
 
   get up(): boolean {
-    return this.#link.up;
+    return this.link.up;
   }
 
   start(): void {
-    this.#link.start();
+    this.link.start();
   }
 
   stop(): void {
     this.isStopped = true;
-    this.#link.stop();
+    this.link.stop();
   }
 }

@@ -3,6 +3,8 @@
 export interface PeerLag {
   readonly id: string;
   readonly connected: boolean;
+  /** Whether the peer is connected, but so slow that answers do not wait for it. */
+  readonly isBehind: boolean;
   /** Unacknowledged writes, including hints. */
   readonly records: number;
   /** Age of the oldest unacknowledged write. */

@@ -6,6 +6,7 @@ import { NO_RUN_ID } from '../shared/peerRows.js';
 import { createWebSocketLink, type LinkFactory } from '../transport/peerLink.js';
 import type { ClockMonitor } from './clockMonitor.js';
 import { fenceOf } from './epochFence.js';
+import { FlowControl } from './flowControl.js';
 import type { LostWrites } from './lostWrites.js';
 import { MemberStream, type MemberStreamDeps } from './memberStream.js';
 import type { NodeContext } from './nodeContext.js';
@@ -65,6 +66,7 @@ const ACK_TIMEOUT_MS = 10_000;
 export class PeerState extends MemberStream {
   /** The peer's row in `ReplicationProgress`. */
   readonly row: number;
+  readonly flow: FlowControl;
   readonly #deps: PeerStateDeps;
   /** When the link was last seen up. */
   #lastUpMs: number;
@@ -85,7 +87,15 @@ export class PeerState extends MemberStream {
         onKeyRejected: () => log.warn({ peer: id }, "peer rejected this node's cluster key"),
       },
       sender: {
-        limits,
+        limits: {
+          get window() {
+            return limits.window;
+          },
+          // Nothing is dropped for a peer that keeps up: the fan-out waits for `hasRoom` instead.
+          get capacity() {
+            return progress.peers.keepsUp(id) ? Number.POSITIVE_INFINITY : limits.capacity;
+          },
+        },
         fence: (frame, version) => ({
           bytes: fenceOf(view, frame, version),
           expectsResponse: view.hasPrimaries,
@@ -101,6 +111,22 @@ export class PeerState extends MemberStream {
     this.#deps = deps;
     this.row = row;
     this.#lastUpMs = deps.clock.monotonicMs();
+    this.flow = new FlowControl({
+      clock: deps.clock,
+      link: this.link,
+      sender: this.sender,
+      hasHints: () => deps.hintStore.hints.countFor(id) > 0,
+      isReadOnly: () => progress.peers.isReadOnly(id),
+      onChange: (state) => {
+        progress.peers.setBehind(row, state === 'behind');
+        if (state === 'behind') log.info({ peer: id }, 'a peer is behind, and delays no answer');
+      },
+    });
+  }
+
+  /** Whether the sender may be given another write. */
+  get hasRoom(): boolean {
+    return this.flow.state !== 'streaming' || this.sender.bytes < this.#deps.limits.capacity;
   }
 
   protected onUp(send: (frame: Uint8Array) => void, run?: string, maxFrameBytes?: number): void {
@@ -115,6 +141,7 @@ export class PeerState extends MemberStream {
       progress.peers.setRunId(this.row, run);
     }
     this.sender.connect(send, maxFrameBytes);
+    this.flow.update();
     progress.peers.setConnected(this.row, true);
     // Either side may have missed writes or lost its data.
     repairs.schedule(id);
@@ -126,11 +153,13 @@ export class PeerState extends MemberStream {
   protected onDown(): void {
     this.sender.disconnect();
     this.#deps.progress.peers.setConnected(this.row, false);
+    this.flow.update();
   }
 
   protected onResponses(responses: ResponseReader, nowMs: number): void {
     const { progress } = this.#deps;
     const { needsTicks } = this.sender;
+    this.flow.onResponse(nowMs);
     progress.wakeups.batchAcks(() => {
       while (responses.next()) this.sender.receive(responses, nowMs);
     });
@@ -167,5 +196,12 @@ export class PeerState extends MemberStream {
     else if (this.#deps.hintStore.isPersistent && nowMs - this.#lastUpMs > HINT_AFTER_MS)
       this.sender.dropAll();
     this.dropLinkIfUnresponsive(nowMs);
+    this.flow.update();
+  }
+
+  override stop(): void {
+    super.stop();
+    this.sender.disconnect();
+    this.flow.update();
   }
 }

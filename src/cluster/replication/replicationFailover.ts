@@ -5,14 +5,14 @@
  */
 
 import type { ClockMonitor } from './clockMonitor.js';
-import type { FanOut, FanOutDeps } from './fanOut.js';
+import type { FanOut, FanOutPeer } from './fanOut.js';
 import type { HintBuffer } from './hints/hintBuffer.js';
 import type { NodeContext } from './nodeContext.js';
 import type { Sender } from './sender.js';
 
 export interface ReplicationFailoverDeps extends Pick<NodeContext, 'view' | 'progress'> {
   readonly hints: HintBuffer;
-  readonly peers: FanOutDeps['peers'];
+  readonly peers: ReadonlyMap<string, Pick<FanOutPeer, 'sender' | 'row'>>;
   readonly clocks: Pick<ClockMonitor, 'minFutureVersion'>;
   readonly fanOut: Pick<FanOut, 'pumpPublished' | 'isBlocked'>;
 }

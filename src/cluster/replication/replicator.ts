@@ -129,6 +129,7 @@ export class Replicator {
     return sorted.map(([id, peer]) => ({
       id,
       connected: peer.sender.connected,
+      isBehind: peer.flow.state === 'behind',
       ageMs: peer.queuedMs(nowMs),
       records: peer.lagRecords,
       hints: this.#hints.countFor(id),
@@ -296,7 +297,8 @@ export class Replicator {
   #isWaiting(): boolean {
     if (this.#deps.needsTicks()) return true;
     if (this.#deps.progress.replicaState.mayBeStale || this.#deps.remotes?.isSending) return true;
-    for (const [id, { sender }] of this.#peers) {
+    for (const [id, { sender, flow }] of this.#peers) {
+      if (flow.isAwaited) return true;
       if (sender.connected && (sender.needsTicks || this.#hints.countFor(id) > 0)) return true;
     }
     return false;

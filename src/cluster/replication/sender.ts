@@ -151,10 +151,14 @@ export class Sender {
     return this.#openCount === 0 && this.#outbox.lag === 0;
   }
 
+  /** Whether any write has not been given to the link. */
+  get hasUnsent(): boolean {
+    return this.#openCount > 0 || this.#outbox.hasUnsent;
+  }
+
   /** Whether any write depends on `tick` or `flush`, and not only on a response. */
   get needsTicks(): boolean {
-    const hasUnsent = this.#openCount > 0 || this.#outbox.hasUnsent;
-    return hasUnsent || this.#retryAtMs.size > 0 || this.#fallback?.values.isPending === true;
+    return this.hasUnsent || this.#retryAtMs.size > 0 || this.#fallback?.values.isPending === true;
   }
 
   /** The position after the last non-empty frame, including the open one. */

@@ -26,15 +26,19 @@ interface Cursor {
 }
 
 export class TicketOrder {
-  /** Whether the last `read` left edits unread because a thread is in the middle of a write. */
+  /**
+   * Whether the last `read` left records unread, because a thread is in the middle of a write or
+   * their receiver has no room.
+   */
   isBlocked = false;
-  readonly #cursors: readonly Cursor[];
-  readonly #visit: (feed: FeedReader) => void;
+  readonly #cursors: Cursor[];
+  readonly #visit: (feed: FeedReader) => boolean;
+  #hasRoom = true;
   /** The last reading of the counter. It is kept until its edits are read, so that none starves. */
   #endTicket = 0;
 
-  /** `visit` gets each record of a local write. */
-  constructor(feeds: readonly FeedReader[], visit: (feed: FeedReader) => void) {
+  /** `visit` gets each record of a local write, and returns whether it has room for another. */
+  constructor(feeds: readonly FeedReader[], visit: (feed: FeedReader) => boolean) {
     this.#cursors = feeds.map((feed) => ({
       feed,
       readBytes: 0,
@@ -45,8 +49,11 @@ export class TicketOrder {
   }
 
   /** Reads the published records without releasing them. Returns true if a backlog remains. */
-  read(): boolean {
+  read(hasRoom: boolean): boolean {
     this.isBlocked = false;
+    // The feeds take turns at being first, because the room may suffice only for that one.
+    if (hasRoom && !this.#hasRoom) this.#cursors.push(...this.#cursors.splice(0, 1));
+    this.#hasRoom = hasRoom;
     for (const cursor of this.#cursors) {
       cursor.readBytes = 0;
       this.#readToEdit(cursor);
@@ -55,7 +62,9 @@ export class TicketOrder {
       this.#readCounter();
       this.#readEdits();
     }
-    return this.#cursors.some(isOverBudget);
+    if (this.#hasRoom) return this.#cursors.some(isOverBudget);
+    this.isBlocked = this.#cursors.some(({ feed }) => feed.position !== feed.head);
+    return false;
   }
 
   #readCounter(): void {
@@ -67,7 +76,7 @@ export class TicketOrder {
   #readEdits(): boolean {
     for (let first = this.#earliest(); first.ticket < this.#endTicket; first = this.#earliest()) {
       const lagging = this.#cursors.find(mayHaveEarlierWrites);
-      if (isOverBudget(lagging ?? first)) return false;
+      if (!this.#hasRoom || isOverBudget(lagging ?? first)) return false;
       if (lagging === undefined) this.#readEdit(first);
       else if (this.#mark(lagging)) this.#readToEdit(lagging);
       else return false;
@@ -90,21 +99,21 @@ export class TicketOrder {
     feed.next();
     invariant(feed.kind === 'edit', 'a feed with a ticket has stopped at an edit');
     cursor.readBytes += feed.keyLength + feed.valueLength;
-    this.#visit(feed);
+    this.#hasRoom = this.#visit(feed);
     this.#readToEdit(cursor);
   }
 
   #readToEdit(cursor: Cursor): void {
     const { feed } = cursor;
     cursor.ticket = NO_TICKET;
-    while (!isOverBudget(cursor) && feed.next()) {
+    while (this.#hasRoom && !isOverBudget(cursor) && feed.next()) {
       if (feed.kind === 'edit' && !feed.fromPeer) {
         cursor.ticket = feed.ticket();
         feed.unread();
         return;
       }
       cursor.readBytes += feed.keyLength + feed.valueLength;
-      if (!feed.fromPeer) this.#visit(feed);
+      if (!feed.fromPeer) this.#hasRoom = this.#visit(feed);
     }
   }
 }

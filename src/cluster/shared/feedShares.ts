@@ -3,7 +3,7 @@
  * (`directStream.ts`), and the main thread, which sends the rest (`fanOut.ts`).
  *
  *   0 is open i32 | 4 reads all i32 | 64 a cache line for each feed
- *   feed   0 confirmed u64 | 8 left i32 | 12 taken i32
+ *   feed   0 confirmed u64 | 8 left i32 | 12 taken i32 | 16 sent i32
  *
  * Positions are those of the feed, modulo 2^32. `confirmed` has a topology version above its
  * position, and is 0 once the main thread has read it, so that no position outlasts a wrap-around.
@@ -14,6 +14,7 @@ const LINE_BYTES = 64;
 const LINE_WORDS = LINE_BYTES / 4;
 const LEFT = 2;
 const TAKEN = 3;
+const SENT = 4;
 
 export const feedSharesBytes = (feeds: number): number => (1 + feeds) * LINE_BYTES;
 
@@ -74,12 +75,21 @@ export class FeedShares {
 
   /** The main thread has sent, queued or skipped the records up to `position`. */
   take(feedIndex: number, position: number): void {
-    if (this.takenOf(feedIndex) === position) return;
     Atomics.store(this.#words, (1 + feedIndex) * LINE_WORDS + TAKEN, position);
-    this.#wakeups.notifyAck();
   }
 
   takenOf(feedIndex: number): number {
     return Atomics.load(this.#words, (1 + feedIndex) * LINE_WORDS + TAKEN) >>> 0;
+  }
+
+  /** The records up to `position` have left the process, for every owner that keeps up. */
+  markSent(feedIndex: number, position: number): void {
+    if (this.sentOf(feedIndex) === position) return;
+    Atomics.store(this.#words, (1 + feedIndex) * LINE_WORDS + SENT, position);
+    this.#wakeups.notifyAck();
+  }
+
+  sentOf(feedIndex: number): number {
+    return Atomics.load(this.#words, (1 + feedIndex) * LINE_WORDS + SENT) >>> 0;
   }
 }

@@ -8,7 +8,7 @@
  *           16 id, 64 bytes | 80 peer's run id u64 | 88 acked round u64
  *           96 repair requested i32 | 100 peer's state flags i32 | 104 reached round u64
  *           112 copying i32 | 116 missed writes i32 | 120 their executors, a mask i32
- *           124 busy i32 | 128 acked round of the cache u64
+ *           124 busy i32 | 128 acked round of the cache u64 | 136 behind i32
  *
  * Progress is counted in *rounds*, which restart with each run id. A write that has run during
  * round n is on every owner that has acknowledged round n + 1, unless it was dropped from that
@@ -48,6 +48,7 @@ const COPYING = 28;
 const MISSED_WRITES = 29;
 const EXECUTORS = 30;
 const BUSY = 31;
+const BEHIND = 34;
 /** Is stored with a peer's flags, to tell a healthy peer from one that has reported none. */
 const HAS_REPORTED = 1 << 30;
 /** Placeholder for an unknown run id. */
@@ -209,6 +210,21 @@ export class PeerRows {
   canAcknowledge(id: string): boolean {
     const row = this.rowOf(id);
     return row !== undefined && this.isConnected(row) && !hasReadOnlyFlag(this.#flagsOf(id));
+  }
+
+  /** Whether a peer is connected, but too slow to be waited for (`flowControl.ts`). */
+  isBehind(id: string): boolean {
+    const row = this.rowOf(id);
+    return row !== undefined && Atomics.load(this.#words, this.#at(row) + BEHIND) !== 0;
+  }
+
+  setBehind(row: number, isBehind: boolean): void {
+    Atomics.store(this.#words, this.#at(row) + BEHIND, Number(isBehind));
+  }
+
+  /** Whether answers wait until the fan-out has sent their writes to a peer. */
+  keepsUp(id: string): boolean {
+    return this.canAcknowledge(id) && !this.isBehind(id);
   }
 
   /** Whether a peer has reported its state to this run of the node. */

@@ -4,7 +4,7 @@
  * the wake counter. The flags tell the replicator why it was woken.
  *
  *   0 change counter i32 | 4 wake counter i32 | 8 sleep flag i32 | 12 fan-out requested i32
- *   16 release requested i32 | 20 tick requested i32 | 24 late writes i32
+ *   16 release requested i32 | 20 tick requested i32 | 24 late writes i32 | 28 full feed i32
  */
 import { Futex } from '../../base/futex.js';
 import { SleepFlag } from '../../base/sleepFlag.js';
@@ -16,6 +16,7 @@ const FAN_OUT_REQUESTED = 3;
 const RELEASE_REQUESTED = 4;
 const TICK_REQUESTED = 5;
 const LATE_WRITES = 6;
+const FULL_FEED = 7;
 
 export class Wakeups {
   /** Set while the replicator does not poll the feeds. */
@@ -56,6 +57,16 @@ export class Wakeups {
 
   takeReleaseRequest(): boolean {
     return Atomics.exchange(this.#words, RELEASE_REQUESTED, 0) !== 0;
+  }
+
+  /** Called for a write that may be waiting for room in its feed. */
+  reportFullFeed(): void {
+    Atomics.store(this.#words, FULL_FEED, 1);
+    this.requestRelease();
+  }
+
+  takeFullFeed(): boolean {
+    return Atomics.exchange(this.#words, FULL_FEED, 0) !== 0;
   }
 
   /** Called after publishing work for the replicator's housekeeping. */

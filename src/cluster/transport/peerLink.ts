@@ -26,11 +26,12 @@ import { STATUS } from '../../protocol/status.js';
 import { readText } from '../../protocol/text.js';
 import { ALPN_PROTOCOLS, OP_HELLO, SOCKET_PATH, SUBPROTOCOL } from '../../protocol/wire.js';
 import { PEER_LINK_HEADER } from '../../security/remoteEndpoint.js';
-import { connectDirectly, descriptorOf, writeDirectly } from '../../sockets/directSocket.js';
+import { connectDirectly } from '../../sockets/directSocket.js';
 import { readMessages } from '../../sockets/frameFastPath.js';
 import { zeroMaskHeader } from '../../sockets/frameMasker.js';
 import { limitTlsRecords } from '../../sockets/tlsRecords.js';
-import { unwrittenBytes } from '../../sockets/transferProgress.js';
+import { TrackedWriter } from '../../sockets/trackedWriter.js';
+import { unwrittenBytes, writtenBytes } from '../../sockets/transferProgress.js';
 import { exchangeKeyProofs } from './keyProofs.js';
 import type { LinkKey } from './linkKeyring.js';
 import { connectWithKey, isKeyRejection } from './linkTls.js';
@@ -70,6 +71,13 @@ export interface Link {
   readonly failed: boolean;
   /** Bytes buffered for sending, if the transport buffers. */
   readonly unsentBytes?: number;
+  /** A number that changes while the kernel takes buffered bytes. */
+  readonly writtenBytes?: number;
+  /**
+   * Returns true if the kernel has every frame that was sent. Otherwise it calls back once that is
+   * so, in the order of the calls, or never if the connection ends first.
+   */
+  whenSent?(done: () => void): boolean;
   /** For how long the last connection had been silent, if it was reset for that; otherwise 0. */
   readonly silentMs?: number;
   /** Starts connecting. */
@@ -138,6 +146,7 @@ export class PeerLink implements Link {
   #socket: WebSocket | undefined;
   /** The TCP socket, once it is upgraded. A TLS socket cannot send a reset. */
   #tcp: Socket | undefined;
+  #writer: TrackedWriter | undefined;
   #keyRejected = false;
   #stopped = false;
   #retries = 0;
@@ -149,6 +158,15 @@ export class PeerLink implements Link {
 
   get unsentBytes(): number {
     return this.#socket?.bufferedAmount ?? 0;
+  }
+
+  get writtenBytes(): number {
+    return this.#writer === undefined ? 0 : writtenBytes(this.#writer.socket);
+  }
+
+  whenSent(done: () => void): boolean {
+    // A connection that is closing has dropped the last frames.
+    return this.#socket?.readyState === WebSocket.OPEN && this.#writer?.whenSent(done) === true;
   }
 
   /** Starts connecting. */
@@ -262,13 +280,14 @@ export class PeerLink implements Link {
     this.failed = false;
     this.#keyRejected = false;
     this.#retries = 0;
-    const descriptor = descriptorOf(stream);
+    const writer = new TrackedWriter(stream);
+    this.#writer = writer;
     // Masking protects proxies from chosen bytes (RFC 6455, 10.3), which encryption already does
     // beyond loopback. Without compression, `ws` queues nothing that these writes could overtake.
     const send = (frame: Uint8Array): void => {
       if (frame.length > hello.maxFrame) for (const fragment of fragmentsOf(frame)) send(fragment);
       else if (socket.readyState === WebSocket.OPEN)
-        writeDirectly(stream, descriptor, [zeroMaskHeader(frame.length), frame]);
+        writer.write([zeroMaskHeader(frame.length), frame]);
     };
     this.#deps.onUp(send, hello.run, hello.maxJoinedFrame ?? hello.maxFrame);
   }
@@ -276,6 +295,7 @@ export class PeerLink implements Link {
   #onClose(socket: WebSocket): void {
     if (socket !== this.#socket) return;
     this.#socket = undefined;
+    this.#writer = undefined;
     this.failed = true;
     this.up = false;
     this.#deps.onDown();

@@ -4,10 +4,11 @@
  *
  * Before the first response that follows some writes, the thread hands all of its new records to
  * the kernel: with one write to the data log, and one frame for each of their owners. It waits for
- * no sync and no acknowledgement. Where a sink has to leave that to another thread, the responses
- * that report writes are held until it is done, and so are later ones of their sessions.
+ * no sync. Where a sink has to wait for a socket or for another thread, the responses that report
+ * writes are held until it is done, and so are later ones of their sessions.
  */
 import { STATUS } from '../../protocol/status.js';
+import { STREAM } from '../../security/principal.js';
 import { cacheRecordsOf, type FeedReader } from '../../store/feedReader.js';
 import type { Session } from '../sessions/session.js';
 import type { Confirm, Stage } from '../stage.js';
@@ -89,7 +90,9 @@ export class HandOver implements Stage {
   }
 
   response(session: Session, responses: Uint8Array, closeCode: number): boolean {
-    const isFree = responses === session.relayedResponses || this.handOver();
+    // Two nodes would wait for each other if they held the responses to their replicated writes.
+    const isOfOthers = responses === session.relayedResponses || session.principal === STREAM;
+    const isFree = isOfOthers || this.handOver();
     const wait = isFree || !acknowledgesWrite(responses) ? undefined : this.#latest;
     if (wait === undefined && !this.#held.holds(session))
       return this.#deps.deliver(session, responses, closeCode);

@@ -66,13 +66,14 @@ export class Pair {
       onRejected: (status) => this.rejected.push(status),
     });
     this.view = viewOf('a', ids, replicas);
+    const flow = { whenSent: () => true, onOverflow() {} };
     this.fanOut = new FanOut({
       feeds: this.feeds,
       arenas: this.node.store.arenas.length,
       view: this.view,
       progress: this.progress,
       clock: { nowMs: () => this.node.nowMs, monotonicMs: () => this.nowMs },
-      peers: new Map([['b', { sender: this.sender, row: this.row }]]),
+      peers: new Map([['b', { sender: this.sender, row: this.row, flow, hasRoom: true }]]),
     });
     this.peer.permissions = this.peer.arena.constant('PERMISSIONS_PEER');
   }
