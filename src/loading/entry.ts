@@ -28,7 +28,9 @@ export function entryOf(response: ResponseReader): Meta<TaggedEntry> {
   const { encoding } = response;
   const bytes = copyToSlab(response.bytes, response.bodyAt, response.bodyEnd);
   const value =
-    encoding === TYPE_TAGGED ? decodeTaggedEntry(bytes) : { tags: NO_TAGS, encoding, value: bytes };
+    encoding === TYPE_TAGGED
+      ? decodeTaggedEntry(bytes)
+      : { tags: NO_TAGS, staleMs: 0, encoding, value: bytes };
   if (value === undefined) throw new ValueError('the stored tagged entry is malformed');
   return { value, version: response.version() ?? 0n, ttlMs: response.ttlMs() };
 }
@@ -38,9 +40,9 @@ export function readEntry(response: ResponseReader): Meta<TaggedEntry> | undefin
 }
 
 /** Turns the value of a write into a tagged entry, in place. */
-export function withTags(request: Request, tags: TagSnapshot): Request {
-  if (tags.size === 0) return request;
-  request.value = encodeTaggedEntry(tags, request.value ?? '', request.encoding ?? 0);
+export function withTags(request: Request, tags: TagSnapshot, staleMs = 0): Request {
+  if (tags.size === 0 && staleMs === 0) return request;
+  request.value = encodeTaggedEntry(tags, request.value ?? '', request.encoding ?? 0, staleMs);
   request.encoding = TYPE_TAGGED;
   return request;
 }

@@ -3,6 +3,10 @@
  * the token that is stored here. Nodes do not check that; clients do.
  *
  *   count u8 | count × (name length u16 | name | token, 16 bytes) | encoding u8 | value
+ *
+ * An entry that `getOrSet` keeps beyond its TTL records that stale period in place of its first
+ * tag, and may have no other. The name is the byte 0xff, which no UTF-8 has, and the token is the
+ * period in milliseconds, in decimal digits. A client that does not know this sees a miss.
  */
 import { u16At } from './bytes.js';
 import { InvalidArgumentError } from './errors.js';
@@ -20,6 +24,9 @@ const MAX_TAG_BYTES = 4096;
 /** The length of a token, which is base64url text. */
 export const TOKEN_LENGTH = 16;
 
+/** The name under which an entry records its stale period. */
+const STALE_PERIOD_NAME = 0xff;
+
 const TOKEN = new RegExp(`^[\\w-]{${TOKEN_LENGTH}}$`);
 
 /** The tokens that some tags had at one time, by tag. */
@@ -27,6 +34,8 @@ export type TagSnapshot = ReadonlyMap<string, string>;
 
 export interface TaggedEntry extends StoredValue {
   readonly tags: TagSnapshot;
+  /** The entry is stale for this long before it expires. 0 if it records no such period. */
+  readonly staleMs: number;
 }
 
 export function isToken(token: unknown): token is string {
@@ -63,10 +72,18 @@ export function encodeTaggedEntry(
   tags: TagSnapshot,
   value: string | Uint8Array,
   encoding: number,
+  staleMs = 0,
 ): Uint8Array {
   const writer = takeSlab();
   const start = writer.at;
-  writer.u8(tags.size);
+  const hasStalePeriod = staleMs > 0 && tags.size < MAX_TAGS;
+  writer.u8(tags.size + Number(hasStalePeriod));
+  if (hasStalePeriod) {
+    const lengthAt = writer.extend(2);
+    writer.view.setUint16(lengthAt, 1, true);
+    writer.u8(STALE_PERIOD_NAME);
+    writer.data(String(staleMs).padStart(TOKEN_LENGTH, '0'));
+  }
   for (const [name, token] of tags) {
     const lengthAt = writer.extend(2);
     writer.data(name);
@@ -88,16 +105,19 @@ export function taggedValueAt(bytes: Uint8Array): number {
 /** The value is a view of `bytes`. Undefined if they are malformed, as any client may store. */
 export function decodeTaggedEntry(bytes: Uint8Array): TaggedEntry | undefined {
   const tags = new Map<string, string>();
+  let staleMs = 0;
   let at = 1;
   for (let count = bytes[0] ?? 0; count > 0; count--) {
     const nameBytes = u16At(bytes, at);
     const tokenAt = at + 2 + nameBytes;
     const end = tokenAt + TOKEN_LENGTH;
     if (nameBytes === 0 || nameBytes > MAX_TAG_BYTES || end > bytes.length) return undefined;
-    tags.set(readText(bytes, at + 2, tokenAt), readText(bytes, tokenAt, end));
+    const token = readText(bytes, tokenAt, end);
+    if (nameBytes === 1 && bytes[at + 2] === STALE_PERIOD_NAME) staleMs = Number(token) || 0;
+    else tags.set(readText(bytes, at + 2, tokenAt), token);
     at = end;
   }
   const encoding = bytes[at];
   if (encoding === undefined || (encoding & ~ENCODING_GZIP) > ENCODING_CUSTOM) return undefined;
-  return { tags, encoding, value: bytes.subarray(at + 1) };
+  return { tags, staleMs, encoding, value: bytes.subarray(at + 1) };
 }

@@ -8,7 +8,12 @@ const bytes = encodeTaggedEntry(tags, 'v', ENCODING_UTF8);
 
 it('has the documented layout', () => {
   expect(Buffer.from(bytes)).toEqual(Buffer.from(`\x01\x02\x00é${TOKEN}\x01v`));
-  expect(decodeTaggedEntry(bytes)).toEqual({ tags, encoding: 1, value: Uint8Array.of(0x76) });
+  expect(decodeTaggedEntry(bytes)).toEqual({
+    tags,
+    staleMs: 0,
+    encoding: 1,
+    value: Uint8Array.of(0x76),
+  });
 });
 
 it('is malformed if it ends before its value, or has no plain encoding', () => {

@@ -64,6 +64,13 @@ const REGISTER = [
   newSibling({ run: 2n, counter: 9n }, [], ENCODING_DELETED, bytesOf('')),
 ];
 
+const taggedSample = (staleMs: number) =>
+  sample(
+    (entry: TaggedEntry) => encodeTaggedEntry(entry.tags, entry.value, entry.encoding, staleMs),
+    decodeTaggedEntry,
+    { tags: new Map([['user:1', '0123456789abcdef']]), staleMs, value: a, encoding: 1 },
+  );
+
 export const VALUE_FORMATS: readonly Format[] = [
   {
     name: 'stored-types',
@@ -95,13 +102,10 @@ export const VALUE_FORMATS: readonly Format[] = [
         read: decodeRegister,
         meaning: REGISTER,
       },
-      TYPE_TAGGED: sample(
-        ({ tags, value, encoding }: TaggedEntry) => encodeTaggedEntry(tags, value, encoding),
-        decodeTaggedEntry,
-        { tags: new Map([['user:1', '0123456789abcdef']]), value: a, encoding: 1 },
-      ),
+      TYPE_TAGGED: taggedSample(0),
     },
   },
+  { name: 'stale-period', samples: { TYPE_TAGGED: taggedSample(30_000) } },
   {
     name: 'stored-values',
     samples: {
