@@ -3,6 +3,10 @@
  * written with a single call. A write that fails for lack of space can be retried: the buffer is
  * kept, and the next flush resumes where the last one stopped.
  *
+ * On NFS, the error of a write can belong to earlier pages, which the kernel has then dropped. It
+ * reports that only once, so the next sync succeeds. A failed write therefore puts all unsynced
+ * blocks *in doubt*, and the flush that completes it syncs them and reads them back.
+ *
  *   file    │ header │ block │ block │ 0 0 0 0 0 │          buffer  │ block │ block │ open block
  *           0               synced  written     zeroed ◀──────────────── 0 … flushed    open
  *
@@ -13,7 +17,13 @@
  */
 
 import { invariant } from '../../base/invariant.js';
-import { type Device, type FileSink, isResourceExhausted, writeFully } from '../disk/device.js';
+import {
+  closing,
+  type Device,
+  type FileSink,
+  isResourceExhausted,
+  writeFully,
+} from '../disk/device.js';
 import { type DataKeys, type FileCipher, NO_KEYS, TAG_BYTES } from '../disk/encryption.js';
 import { logPath } from '../disk/fileNames.js';
 import { BLOCK_HEADER_BYTES, FLAG_CONTINUED, FLAG_LAST, finalizeBlock } from './block.js';
@@ -24,6 +34,7 @@ import {
   type FileHeader,
   seedOf,
 } from './fileHeader.js';
+import { FileScan } from './fileScan.js';
 import { Footer } from './footer.js';
 import { encodeRecord, RecordCursor } from './record.js';
 import { BUFFER_BYTES, type SharedLogFile } from './sharedLogFile.js';
@@ -63,6 +74,9 @@ export class LogFile {
   #written = FILE_HEADER_BYTES;
   #synced = FILE_HEADER_BYTES;
   #syncFailed = false;
+  #isInDoubt = false;
+  /** Only the thread that has created a file can read it back. */
+  #openScan: (() => FileScan) | undefined;
   #blocks = 0;
   /** Bytes of the buffer already written by a partial flush. */
   #flushed = 0;
@@ -127,6 +141,7 @@ export class LogFile {
     offsets[3] = this.#synced;
     offsets[4] = this.#flushed;
     offsets[5] = this.#open;
+    offsets[6] = Number(this.#isInDoubt);
   }
 
   resume(): void {
@@ -136,6 +151,7 @@ export class LogFile {
     this.#synced = offsets[3] as number;
     this.#flushed = offsets[4] as number;
     this.#open = offsets[5] as number;
+    this.#isInDoubt = offsets[6] === 1;
     if (this.#records === 0) this.#end = this.#open + BLOCK_HEADER_BYTES;
   }
 
@@ -153,9 +169,11 @@ export class LogFile {
    * manifest. Space is preallocated until the file reaches `preallocLimit` bytes.
    */
   static create(device: Device, folder: string, header: NewFileHeader, preallocLimit = 0): LogFile {
-    const file = device.create(logPath(folder, header.number));
+    const path = logPath(folder, header.number);
+    const file = device.create(path);
     try {
       const logFile = new LogFile(file, header, device.keys ?? NO_KEYS, preallocLimit);
+      logFile.#openScan = () => new FileScan(device, path);
       file.sync();
       device.syncFolder(folder);
       return logFile;
@@ -280,7 +298,7 @@ export class LogFile {
     while (this.#flushed < this.#open) {
       const left = this.#open - this.#flushed;
       const offset = this.#written + this.#flushed;
-      const count = this.#file.write(this.bytes, this.#flushed, left, offset);
+      const count = this.#write(this.bytes, this.#flushed, left, offset);
       if (count === 0) throw new Error('write returned 0 bytes without an error');
       this.#flushed += count;
     }
@@ -290,13 +308,40 @@ export class LogFile {
     this.#end = BLOCK_HEADER_BYTES;
     if (this.bytes.length > BUFFER_BYTES) this.bytes = this.#emptyBuffer();
     if (this.#written > this.#zeroed && this.#written < this.#preallocLimit) this.#preallocate();
+    if (this.#isInDoubt) this.#readBack();
+  }
+
+  #write(bytes: Uint8Array, at: number, length: number, offset: number): number {
+    try {
+      return this.#file.write(bytes, at, length, offset);
+    } catch (error) {
+      this.#isInDoubt = true;
+      throw error;
+    }
+  }
+
+  /** Throws unless the disk has all blocks that are in doubt. */
+  #readBack(): void {
+    invariant(this.#openScan !== undefined, 'only the creator of a file repeats a failed write');
+    this.#syncFile();
+    closing(this.#openScan?.() as FileScan, (scan) => {
+      for (let offset = this.#synced; offset < this.#written; ) {
+        const block = scan.blockAt(offset);
+        if (typeof block === 'string') {
+          const problem = scan.readError ?? block;
+          throw new Error(`after a failed write, the log lacks data at byte ${offset}: ${problem}`);
+        }
+        offset += BLOCK_HEADER_BYTES + block.bytes;
+      }
+    });
+    this.#isInDoubt = false;
   }
 
   #preallocate(): void {
     const from = this.#written;
     const length = Math.min(ZEROS.length, this.#preallocLimit - from);
     try {
-      this.#zeroed = from + this.#file.write(ZEROS, 0, length, from);
+      this.#zeroed = from + this.#write(ZEROS, 0, length, from);
     } catch (error) {
       // Records may still fit even though the preallocation did not.
       if (!isResourceExhausted(error)) throw error;
@@ -317,11 +362,16 @@ export class LogFile {
    * may have dropped the dirty pages, and a second sync would report success.
    */
   sync(): void {
+    invariant(!this.#isInDoubt, 'a flush has succeeded since the last failed write');
     if (this.#synced === this.#written) return;
+    this.#syncFile();
+    this.#synced = this.#written;
+  }
+
+  #syncFile(): void {
     this.#syncFailed = true;
     this.#file.sync();
     this.#syncFailed = false;
-    this.#synced = this.#written;
   }
 
   get canStartSync(): boolean {
@@ -339,8 +389,10 @@ export class LogFile {
     }
   }
 
-  markSynced(length: number): void {
-    this.#synced = length;
+  /** Returns false if the sync proves nothing, because a write may have taken its error. */
+  markSynced(length: number): boolean {
+    if (!this.#isInDoubt) this.#synced = length;
+    return !this.#isInDoubt;
   }
 
   /** Appends the footer and syncs. May be retried after ENOSPC, unless `syncFailed` is set. */

@@ -4,7 +4,7 @@ import { FOOTER_STATE_BYTES, Footer } from './footer.js';
 
 /** The size of a log file's write buffer, unless a large record has made it grow. */
 export const BUFFER_BYTES = 1 << 20;
-const OFFSETS = 6;
+const OFFSETS = 7;
 
 export const SHARED_FILE_BYTES =
   FILE_HEADER_BYTES + 8 * OFFSETS + FOOTER_STATE_BYTES + BUFFER_BYTES;

@@ -15,7 +15,8 @@
  *   feeds are discarded from then on (`abandonedLog.ts`).
  * - A failed write or sync leaves the contents on disk unknown. After a failed sync, even with
  *   ENOSPC, the kernel may drop the dirty pages and report success next time ("fsyncgate"). The
- *   writer therefore fails permanently and reports nothing more as durable.
+ *   writer therefore fails permanently and reports nothing more as durable. It does so too if a
+ *   write that lacked space turns out to have lost earlier blocks (`format/logFile.ts`).
  * - A thread may be preempted after making a write visible but before publishing its record. A
  *   request that observed the write must wait for it, so such a commit is written but does not
  *   advance the durable sequence; a later commit does.
@@ -364,9 +365,8 @@ export class WalWriter {
     if (this.#status === ABANDONED || this.failed) return;
     this.#locked(() => {
       if (error !== undefined) return this.#handleError(error);
-      this.#file.markSynced(length);
       this.#countSync();
-      this.#markDurable(writtenSequence);
+      if (this.#file.markSynced(length)) this.#markDurable(writtenSequence);
     });
   }
 

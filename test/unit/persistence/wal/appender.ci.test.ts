@@ -1,21 +1,28 @@
 /** Threads that append to the log between the commits of the log thread. */
+import { readFileSync, writeFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { seededRandom } from '../../../../src/base/random.js';
 import { KIB } from '../../../../src/base/sizes.js';
 import {
+  type Device,
   encryptedDevice,
   type FileSink,
+  systemDevice,
   systemFile,
 } from '../../../../src/persistence/disk/device.js';
 import { DataKeys, NO_KEYS } from '../../../../src/persistence/disk/encryption.js';
+import { logPath } from '../../../../src/persistence/disk/fileNames.js';
+import { FILE_HEADER_BYTES } from '../../../../src/persistence/format/fileHeader.js';
 import { readManifest } from '../../../../src/persistence/format/manifest.js';
 import { verifyFile } from '../../../../src/persistence/format/verify.js';
 import { openLockedFolder } from '../../../../src/persistence/recovery/open.js';
 import { readPositions } from '../../../../src/persistence/recovery/positions.js';
 import { Appender, SLOW_WRITE_MS } from '../../../../src/persistence/wal/appender.js';
 import { PositionTable, UNKNOWN } from '../../../../src/persistence/wal/positionTable.js';
+import { FAILED } from '../../../../src/persistence/wal/walState.js';
 import { replayLine, seed } from '../../../support/seed.js';
 import { upTo } from '../../../support/stores.js';
+import { errorOf } from '../support/faultyDevice.js';
 import { LogRig, type LogRigOptions, replay } from '../support/logRig.js';
 
 const FILE = 'test/unit/persistence/wal/appender.ci.test.ts';
@@ -104,6 +111,46 @@ test('during a sync, only the log thread writes', async () => {
   expect([log.walState.isDurable(synced), log.walState.isDurable(written)]).toEqual([true, false]);
   expect(appenders[0]?.append()).toBe('written');
 });
+
+test.each([
+  ['an appender', 'commit'],
+  ['the log thread', 'commit'],
+  ['the log thread', 'sync'],
+])(
+  'if a write of %s gets the error of lost pages, the next %s makes nothing durable',
+  async (writer, next) => {
+    let isOverQuota = false;
+    const overQuota =
+      (file: FileSink): FileSink['write'] =>
+      (...args) => {
+        if (isOverQuota) throw errorOf('EDQUOT', 'write');
+        return file.write(...args);
+      };
+    const create: Device['create'] = (path) => {
+      const file = systemDevice.create(path);
+      return { ...file, write: overQuota(file) };
+    };
+    const { log, appenders } = open({ device: { ...systemDevice, create } }, overQuota);
+    const { walState } = log;
+    const sequence = walState.syncSequence();
+    log.rig.set('lost', 'v');
+    log.clockMs += next === 'sync' ? 1000 : 0;
+    log.writer.commit(true);
+    // Like NFS, this drops the pages and tells only the next call.
+    const path = logPath(log.folder, walState.activeFile.file.number);
+    writeFileSync(path, readFileSync(path).fill(0, FILE_HEADER_BYTES));
+    isOverQuota = true;
+    log.rig.set('later', 'v');
+    if (writer === 'an appender') appenders[0]?.append();
+    else log.writer.commit(true);
+    await log.writer.syncing;
+    isOverQuota = false;
+    log.clockMs += 1000;
+    log.writer.commit();
+    expect([walState.status, walState.isDurable(sequence)]).toEqual([FAILED, false]);
+    expect(log.events.at(-1)).toMatchObject({ reason: expect.stringContaining('lacks data') });
+  },
+);
 
 test('after a slow write, the log thread writes until its own commit is quick', () => {
   const { log, appenders } = open({}, (file) => (...args) => {
