@@ -27,6 +27,7 @@ import { constants as osConstants } from 'node:os';
 import { dirname } from 'node:path';
 import { promisify } from 'node:util';
 import { codeOf, messageOf } from '../../base/errors.js';
+import { blockBytesOf } from './blockSize.js';
 import type { DataKeys } from './encryption.js';
 
 /** An open file. Offsets and lengths are in bytes. */
@@ -99,15 +100,17 @@ export interface DiskSpace {
   readonly sizeBytes: number;
 }
 
-function toDiskSpace({ bavail, bsize, blocks }: StatsFs): DiskSpace | undefined {
+function toDiskSpace(folder: string, stats: StatsFs): DiskSpace | undefined {
   // Some file systems report no size.
-  return blocks === 0 ? undefined : { freeBytes: bavail * bsize, sizeBytes: blocks * bsize };
+  if (stats.blocks === 0) return undefined;
+  const blockBytes = blockBytesOf(folder, stats);
+  return { freeBytes: stats.bavail * blockBytes, sizeBytes: stats.blocks * blockBytes };
 }
 
 /** The space on a folder's file system; undefined if unknown. */
 export function diskSpaceOf(folder: string): DiskSpace | undefined {
   try {
-    return toDiskSpace(statfsSync(folder));
+    return toDiskSpace(folder, statfsSync(folder));
   } catch {
     // A real problem will surface on the next write.
     return undefined;
@@ -116,7 +119,10 @@ export function diskSpaceOf(folder: string): DiskSpace | undefined {
 
 /** `diskSpaceOf` without blocking. */
 export function diskSpaceOfAsync(folder: string): Promise<DiskSpace | undefined> {
-  return statfs(folder).then(toDiskSpace, () => undefined);
+  return statfs(folder).then(
+    (stats) => toDiskSpace(folder, stats),
+    () => undefined,
+  );
 }
 
 /** `Device.syncFolder` without blocking. */
