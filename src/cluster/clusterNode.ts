@@ -150,7 +150,7 @@ export function buildCluster(network: Network, options: ClusterOptions): Cluster
   const links: LinkMonitor = new LinkMonitor({
     ...context,
     hasBusyThread: () => sharedState.hasBusyThread(context.clock.nowMs()),
-    isSilent: () => sharedState.isStuck,
+    isSilent: () => sharedState.isSilent(context.clock.nowMs()),
     setBusy: (id, isBusy) => progress.peers.setBusy(id, view.self, isBusy),
     isReplicating: (id) => data.replicator.connected(id) !== undefined,
     onChange: () => controller.reconcileSoon(),

@@ -185,7 +185,7 @@ export async function openNetwork(options: NetworkOptions): Promise<Network> {
   const gossipPort = config.gossipPort ?? (nodeConfig.port === 0 ? 0 : port + 1);
   const isExposed = !isLoopback(host) || !isLoopback(config.advertise?.host ?? host);
   const udp = await openUdp(host, gossipPort, throttledErrorLogger(log, systemClock), isExposed);
-  const socket = withSilence(udp, () => options.sharedState.isStuck);
+  const socket = withSilence(udp, () => options.sharedState.isSilent(systemClock.nowMs()));
   const bootId = Buffer.from(systemRandom.bytes(8)).toString('hex');
   const { channel, watch } = openChannel(options, socket, bootId);
   const facts = {

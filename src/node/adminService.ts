@@ -344,7 +344,8 @@ export class AdminService {
       diskIssue: log?.issue,
       certificateCoversHost: this.#certificateCoversHost(),
       ...this.#quotaHealth.report(quotaUsage, systemClock.monotonicMs()),
-      threadIssue: shared.isStuck ? 'has a stuck I/O thread, and ignores its peers' : undefined,
+      threadIssue:
+        shared.stuckThreads > 0 ? 'has a stuck I/O thread, and ignores its peers' : undefined,
       remotes: data?.remotes?.reports(),
       instanceId: cluster?.view.instanceId,
       shards: strong?.status().map(shardReportOf),

@@ -242,7 +242,7 @@ class RunningNode implements Node {
       storage: raftStorage,
       view: this.#view,
       credentials: this.#clusterState?.credentials,
-      isSilent: () => this.#sharedState.isStuck,
+      isSilent: () => this.#sharedState.isSilent(systemRuntime.clock.nowMs()),
       isSuspect: (id) => this.#cluster?.gossip.member(id)?.state === 'suspect',
       isCutFrom: (id) => this.#cluster?.links.isCutFrom(id) === true,
       dataForwarder: () => this.#thread.forwarder,

@@ -26,6 +26,7 @@
 
 import type { Runtime } from '../base/runtime.js';
 import type { Timer } from '../base/timers.js';
+import type { DeviceFile } from '../persistence/disk/device.js';
 import type { TierSource } from '../persistence/format/location.js';
 import type { RecordReader } from '../persistence/tier/recordReader.js';
 import type { WalState } from '../persistence/wal/walState.js';
@@ -48,6 +49,8 @@ export interface LogLink {
   readonly secrets: readonly Uint8Array[];
   /** Set if the disk tier is enabled. */
   readonly tier?: TierSource | undefined;
+  /** Replaces the files of the operating system. */
+  readonly fileOf?: ((descriptor: number) => DeviceFile) | undefined;
 }
 
 export interface TierLink {

@@ -25,6 +25,8 @@ export const DRAINING = 2;
 
 /** A thread is *busy* once an attempt at a call has run for this long. */
 export const BUSY_THREAD_MS = 250;
+/** A thread is *blocked* once its write to the data log has taken this long. */
+const BLOCKED_WRITE_MS = 250;
 
 const STATE = 0;
 const LAST_DOT_AT = 8;
@@ -84,6 +86,8 @@ export const COUNTER_NAMES = [
   'trackedItems',
   // The Unix time at which the running attempt at a call began, or 0.
   'attemptStartMs',
+  // The Unix time at which the thread's write to the data log began, or 0.
+  'logWriteStartMs',
   // The supervisor keeps these three, in the main thread's block.
   'threadFailures',
   'stuckThreads',
@@ -227,7 +231,7 @@ export class SharedState {
     const { peerLinks, blockedClients, trackingClients, trackedKeys, trackedItems } = COUNTER;
     for (const gauge of [peerLinks, blockedClients, trackingClients, trackedKeys, trackedItems])
       counters[gauge] = 0;
-    counters[COUNTER.attemptStartMs] = 0;
+    counters[COUNTER.attemptStartMs] = counters[COUNTER.logWriteStartMs] = 0;
   }
 
   /** Counts from 1 in each run, across all threads and keys. */
@@ -240,16 +244,26 @@ export class SharedState {
     return this.counters(0)[COUNTER.stuckThreads] ?? 0;
   }
 
-  /** A stuck node sends neither gossip nor Raft messages, so that its peers take over. */
-  get isStuck(): boolean {
-    return this.stuckThreads > 0;
+  /**
+   * A node sends neither gossip nor Raft messages while a thread is stuck or blocked by the disk.
+   * Its peers then treat it like a paused process, and take over if that lasts.
+   */
+  isSilent(nowMs: number): boolean {
+    return (
+      this.stuckThreads > 0 || this.#hasLasted(COUNTER.logWriteStartMs, BLOCKED_WRITE_MS, nowMs)
+    );
   }
 
   /** Whether a thread serves no socket because of a long call. A stuck one is not expected back. */
   hasBusyThread(nowMs: number): boolean {
+    return this.#hasLasted(COUNTER.attemptStartMs, BUSY_THREAD_MS, nowMs) && !this.isSilent(nowMs);
+  }
+
+  /** Whether any thread's `counter` has a start time that is at least `forMs` ago. */
+  #hasLasted(counter: number, forMs: number, nowMs: number): boolean {
     for (let lane = 0; lane < this.lanes; lane++) {
-      const startMs = this.counters(lane)[COUNTER.attemptStartMs] ?? 0;
-      if (startMs !== 0 && nowMs - startMs >= BUSY_THREAD_MS) return this.stuckThreads === 0;
+      const startMs = this.counters(lane)[counter] ?? 0;
+      if (startMs !== 0 && nowMs - startMs >= forMs) return true;
     }
     return false;
   }

@@ -23,7 +23,7 @@ import type { LinkKeyring } from '../cluster/transport/linkKeyring.js';
 import { PeerAuthenticator } from '../cluster/transport/peerCredentials.js';
 import type { LinkFactory } from '../cluster/transport/peerLink.js';
 import { systemAsyncDevice } from '../persistence/disk/asyncDevice.js';
-import { systemFile } from '../persistence/disk/device.js';
+import { type FileSink, systemFile } from '../persistence/disk/device.js';
 import { watchedFile } from '../persistence/disk/diskWatchdog.js';
 import { DataKeys } from '../persistence/disk/encryption.js';
 import { RecordReader } from '../persistence/tier/recordReader.js';
@@ -413,7 +413,7 @@ export class ServerThread implements ExchangeHost {
   #createAppender(): Appender | undefined {
     const { log, store, lane, clock, clusterState, refusesClients } = this.#deps;
     if (log === undefined || refusesClients) return undefined;
-    const { walState } = log;
+    const { walState, fileOf = systemFile } = log;
     return new Appender({
       walState,
       store,
@@ -421,8 +421,23 @@ export class ServerThread implements ExchangeHost {
       lane: lane.index,
       keys: new DataKeys(log.secrets),
       positions: clusterState?.positions,
-      fileOf: (descriptor) => watchedFile(systemFile(descriptor), walState.diskActivity),
+      fileOf: (descriptor) =>
+        this.#timeWrites(watchedFile(fileOf(descriptor), walState.diskActivity)),
     });
+  }
+
+  /** Lets the main thread see that this one is blocked; see `SharedState.isSilent`. */
+  #timeWrites(file: FileSink): FileSink {
+    const { counters, clock } = this;
+    const write: FileSink['write'] = (bytes, at, length, offset) => {
+      counters[COUNTER.logWriteStartMs] = clock.nowMs();
+      try {
+        return file.write(bytes, at, length, offset);
+      } finally {
+        counters[COUNTER.logWriteStartMs] = 0;
+      }
+    };
+    return { ...file, write };
   }
 
   /** Creates this thread's reader for values that are only on disk. */

@@ -1,15 +1,20 @@
 /** Disk failures, injected into system calls with strace. */
 
-import { readdirSync } from 'node:fs';
+import { existsSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { connect } from 'node:net';
+import { join } from 'node:path';
+import { setTimeout } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';
+import { ignore } from '../../../src/base/ignore.js';
 import { OP_GET } from '../../../src/protocol/wire.js';
 import { bySet } from '../../support/sets.js';
 import { upTo } from '../../support/stores.js';
-import { useTempDir } from '../../support/tempDir.js';
+import { tempDir, useTempDir } from '../../support/tempDir.js';
+import { fetchView } from '../support/cluster.js';
 import { RawSocket, set } from '../support/rawSocket.js';
 import { startServer, type TestServer } from '../support/server.js';
 import { startTemporaryServer } from '../support/temporaryServer.js';
+import { TestCluster } from '../support/testCluster.js';
 
 const temp = useTempDir();
 
@@ -67,6 +72,42 @@ it('a sync that hangs fails the writes until it returns', async () => {
   await stopNode(server);
 });
 
+/** Makes an I/O thread's write of the text `hang` block for as long as the file `hung` exists. */
+const hangingWrites = (hung: string): string => `
+  const fs = require('node:fs');
+  const { writeSync } = fs;
+  if (require('node:worker_threads').workerData?.lane) fs.writeSync = (...args) => {
+    const [, bytes, at, length] = args;
+    if (Buffer.from(bytes.subarray?.(at, at + length) ?? '').includes('hang')) {
+      fs.writeFileSync(${JSON.stringify(hung)}, '');
+      while (fs.existsSync(${JSON.stringify(hung)}))
+        Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 50);
+    }
+    return writeSync(...args);
+  };`;
+
+it('the peers take over while a thread hangs in its write, long before it is stuck', async () => {
+  const [preload, hung] = [join(tempDir(), 'preload.cjs'), join(tempDir(), 'hung')];
+  writeFileSync(preload, hangingWrites(hung));
+  const first = ['--threads', '2', '--thread-timeout', '1h', '--data-dir', temp.dataDir];
+  const cluster = await TestCluster.start((_, n) => (n === 0 ? first : []), 3, {
+    environment: (_, n) => (n === 0 ? { NODE_OPTIONS: `--require ${preload}` } : {}),
+  });
+  const [, b] = cluster.abc;
+  await cluster.waitUntilReady();
+  // During a sync, the log thread makes the write.
+  for (let n = 0; !existsSync(hung); n++)
+    await Promise.race([cluster.put(0, `key ${n}`, 'hang').catch(ignore), setTimeout(200)]);
+  await expect.poll(() => fetchView(b)).toContain('a dead');
+  for (const key of 'abcdefghijkl') {
+    // Only a master can test a condition.
+    const init = { method: 'PUT', body: 'v', headers: { 'if-match': '*' } };
+    await expect.poll(async () => (await http(b, `/v1/keys/${key}`, init)).status).toBe(412);
+  }
+  rmSync(hung);
+  await expect.poll(() => fetchView(b)).not.toContain('a dead');
+});
+
 describe('a failed sync', () => {
   const codes = bySet({ ci: ['ENOSPC'], nightly: ['EIO', 'ENOSPC'] });
   it.each(codes)('fails all further writes while reads continue (%s)', async (code) => {
@@ -110,7 +151,7 @@ describe('a full disk', () => {
     for (let attempt = 0; attempt < 1200; attempt++) {
       const reply = await http(server, '/v1/keys/key', { method: 'PUT', body: '1000' });
       if (reply.status === 204) break;
-      await new Promise((resolve) => setTimeout(resolve, 50));
+      await setTimeout(50);
     }
     expect((await http(server, '/v1/stats')).json().log.state).toBe('running');
     expect(server.output()).toMatch(/"msg":"log disk has space again; accepting writes"/);
