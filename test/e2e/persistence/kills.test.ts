@@ -70,13 +70,17 @@ async function checkAll(visitors: readonly Visitor[], server: TestServer): Promi
   for (const visitor of visitors) await visitor.check(client);
 }
 
+/** Every cluster beyond loopback has a key, which puts TLS between its nodes. */
+const WITH_KEY = { ORLOP_CLUSTER_KEY: Buffer.alloc(32, 7).toString('base64') };
+
+/** The nodes have the portable listener, as those of the npm package do, and the default fsync. */
 describe.each([
-  { threads: '2', options: { timeout } },
-  { threads: '1', options: { timeout } },
-])('with $threads threads', ({ threads, options }) => {
+  ['two threads and a cluster key', '2', WITH_KEY],
+  ['one thread and no key @nightly', '1', {}],
+])('with %s', { timeout }, (_, threads, environment) => {
   const common = ['--resp-port', '0', '--threads', threads];
 
-  it('a restart keeps every acknowledged write, and every script whole', options, async () => {
+  it('a restart keeps every acknowledged write, and every script whole', async () => {
     const flags = [...common, '--data-dir', tempDir(), '--data-file-size', '1mb'];
     let server = await startServer({ flags });
     onTestFinished(async () => void (await server.stop('SIGKILL')));
@@ -87,14 +91,10 @@ describe.each([
     }
   });
 
-  it('the other owners have them, while the node is still down', options, async () => {
+  it('the other owners have them, while the node is still down', async () => {
     const folder = tempDir();
-    const cluster = await TestCluster.start((name) => [
-      ...common,
-      ...SHARDED,
-      '--data-dir',
-      `${folder}/${name}`,
-    ]);
+    const flags = (name: string) => [...common, ...SHARDED, '--data-dir', `${folder}/${name}`];
+    const cluster = await TestCluster.start(flags, 3, { environment });
     for (const round of upTo(KILLS)) {
       if (round > 0) await cluster.launch(0).then(() => cluster.waitUntilStable());
       const visitors = await loadAndKill(cluster.at(0), round);

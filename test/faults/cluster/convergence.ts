@@ -8,9 +8,6 @@ const CONCURRENCY = 32;
 const CONVERGENCE_TIMEOUT_MS = 30_000;
 /** The limit on a busy machine. */
 const BUSY_CONVERGENCE_TIMEOUT_MS = 60_000;
-/** Replication lag: a write at `one` this close to the loss of a node may be lost with it. */
-const LAG_MS = 100;
-const BUSY_LAG_MS = 500;
 
 export interface ConvergenceCheck {
   readonly nodes: Nodes;
@@ -24,8 +21,6 @@ export interface ConvergenceCheck {
   readonly sinceMs?: number;
   /** Overrides the timeout for convergence. */
   readonly timeoutMs?: number;
-  /** When a node was killed together with its unreplicated writes, from `performance.now`. */
-  readonly lostNodeMs?: number;
 }
 
 async function forEachConcurrently<T>(
@@ -73,24 +68,13 @@ async function tryReadLocal(nodes: Nodes, n: number, key: string): Promise<ReadR
   return nodes.readLocal(n, key).catch(() => undefined);
 }
 
-function checkKey(
-  { results, lostNodeMs, idleMachine }: ConvergenceCheck,
-  history: History,
-  found: ReadResult,
-): void {
+function checkKey({ results }: ConvergenceCheck, history: History, found: ReadResult): void {
   const verdict = history.checkFinal(found);
   if (verdict.kind === 'ok') return;
   if (verdict.kind === 'phantom') {
     results.problems.push(
       `${history.key} after convergence: ${history.explainPhantom(found.value)}`,
     );
-    return;
-  }
-  // The only permitted loss is a write acknowledged at `one` just as its node was killed.
-  const lagMs = Math.round(Math.abs(verdict.atMs - (lostNodeMs ?? Number.POSITIVE_INFINITY)));
-  if (history.quorumVersion <= found.version && lagMs <= (idleMachine ? LAG_MS : BUSY_LAG_MS)) {
-    results.measurements.lostInLag = (results.measurements.lostInLag ?? 0) + 1;
-    results.measurements.lagMs = Math.max(results.measurements.lagMs ?? 0, lagMs);
     return;
   }
   results[verdict.kind]++;

@@ -18,7 +18,7 @@ import { simulatePowerLoss } from './scenarios/simulatedPowerLoss.js';
 const CI_COUNTS: Readonly<Record<string, number>> = {
   torn: 100,
   device: 2,
-  'kill-always': 3,
+  'kill-everysec': 3,
   'kill-encrypted': 2,
   'kill-tier': 2,
 };
@@ -34,11 +34,12 @@ const TITLES = [
   'off-at-calls',
   'outgrown',
   'kill-always',
+  'kill-everysec',
+  'kill-never',
   'kill-tier',
   'kill-live',
   'error-at-calls',
   'power-always',
-  'kill-everysec @nightly',
   'kill-encrypted @nightly',
   'kill-at-calls @nightly',
   'kill-live-tier @nightly',

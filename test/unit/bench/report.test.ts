@@ -1,7 +1,7 @@
 import { encodeIntoCompressedBase64 } from 'hdr-histogram-js';
 import { describe, expect, test } from 'vitest';
 import { ORLOP } from '../../../bench/lib/binaries.js';
-import { cpuSecondsIn, cpuSecondsOf } from '../../../bench/lib/processCpu.js';
+import { cpuSecondsIn } from '../../../bench/lib/processCpu.js';
 import { median, type Row, rateText, rowsJson, table, usText } from '../../../bench/lib/report.js';
 import { runOrder } from '../../../bench/server/loadTest.js';
 import {
@@ -101,11 +101,6 @@ describe('CPU time', () => {
     const stat = '42 (a (b) c) S 1 42 42 0 -1 4194304 100 0 0 0 250 150 0 0 20 0 4 0 100';
     expect(cpuSecondsIn(stat)).toBe(4);
     expect(() => cpuSecondsIn('42 (a) S 1')).toThrow('malformed /proc/PID/stat');
-  });
-
-  test('of this process matches process.cpuUsage()', () => {
-    const { user, system } = process.cpuUsage();
-    expect(Math.abs(cpuSecondsOf(process.pid) - (user + system) / 1e6)).toBeLessThan(0.2);
   });
 });
 

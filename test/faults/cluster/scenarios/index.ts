@@ -18,7 +18,7 @@ import {
   restartFullTiers,
 } from './full.js';
 import { breakLink, changeMasters, cutOff, LAGGING } from './handover.js';
-import { DURABLE_FLAGS, killAll, killOne, killRepeatedly } from './kill.js';
+import { killAll, killOne, killRepeatedly, LOG_FLAGS } from './kill.js';
 import { contendForLock } from './lock.js';
 import { sendInfoAtOnce, startMany } from './overload.js';
 import { clockJump, partition, pauseOne } from './partialFailure.js';
@@ -99,13 +99,13 @@ const FULL_SCENARIOS: readonly Scenario[] = [
 ].map((scenario) => ({ ...scenario, small: 1, large: 1, problem }));
 
 export const SCENARIOS: readonly Scenario[] = [
-  { name: 'kill', small: 18, large: 60, problem, run: onCluster({}, killOne(false)) },
+  { name: 'kill', small: 18, large: 60, problem, run: onCluster({}, killOne) },
   {
     name: 'kill-logged',
     small: 12,
     large: 60,
     problem,
-    run: onCluster(withDataDir(...DURABLE_FLAGS), killOne(true)),
+    run: onCluster(withDataDir(...LOG_FLAGS), killOne),
   },
   { name: 'deaths', small: 3, large: 20, problem, run: onCluster({}, killRepeatedly) },
   { name: 'stop', small: 18, large: 60, problem, run: onCluster({}, pauseOne) },
@@ -137,7 +137,7 @@ export const SCENARIOS: readonly Scenario[] = [
     small: 8,
     large: 30,
     problem,
-    run: onCluster(withDataDir(...DURABLE_FLAGS), killAll),
+    run: onCluster(withDataDir(...LOG_FLAGS), killAll),
   },
   handover('handover', 20, withDataDir()),
   handover('handover-diskless', 3, { flags: TWO_REPLICAS }),

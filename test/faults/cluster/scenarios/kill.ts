@@ -2,8 +2,7 @@
  * Scenarios that kill nodes: one with or without a data log, repeatedly, or all at once.
  *
  * A killed node must be declared dead within 5 s, and the throughput must be back at 90 % within 10
- * s. At `one`, only the last writes of a node that restarts empty may be lost. With `--fsync
- * always`, none may.
+ * s. No acknowledged write may be lost, not even at `one` by a node that restarts empty.
  */
 import { setTimeout as wait } from 'node:timers/promises';
 import { checkConvergence, checkQuorumReads } from '../convergence.js';
@@ -15,8 +14,8 @@ const DETECTION_MS = 5_000;
 /** The limit on a busy machine. */
 const BUSY_DETECTION_MS = 4 * DETECTION_MS;
 
-/** Makes every acknowledged write durable. */
-export const DURABLE_FLAGS = ['--fsync', 'always', '--data-file-size', '4mb'];
+/** Small log files, so that a short run rotates them. */
+export const LOG_FLAGS = ['--data-file-size', '4mb'];
 
 /** Waits until all other nodes report the victim dead. Returns the elapsed milliseconds. */
 async function awaitDetection(
@@ -39,25 +38,21 @@ async function awaitDetection(
 }
 
 /** Kills one of three nodes under load and restarts it, either from its data log or empty. */
-export function killOne(persistent: boolean): (context: ScenarioContext) => Promise<void> {
-  return async (context) => {
-    const { nodes, results, random } = context;
-    const victim = random.below(3);
-    let killedMs = 0;
-    const client = await runWithFault(context, {
-      fault: async () => {
-        killedMs = performance.now();
-        await nodes.stop(victim, 'SIGKILL');
-        await awaitDetection(context, victim);
-        results.faultsFired++;
-      },
-      mustRecover: true,
-    });
-    await checkQuorumReads(client, context);
-    await nodes.launch(victim);
-    await nodes.waitUntilStable(3);
-    await checkConvergence({ ...context, ...(persistent ? {} : { lostNodeMs: killedMs }) });
-  };
+export async function killOne(context: ScenarioContext): Promise<void> {
+  const { nodes, results, random } = context;
+  const victim = random.below(3);
+  const client = await runWithFault(context, {
+    fault: async () => {
+      await nodes.stop(victim, 'SIGKILL');
+      await awaitDetection(context, victim);
+      results.faultsFired++;
+    },
+    mustRecover: true,
+  });
+  await checkQuorumReads(client, context);
+  await nodes.launch(victim);
+  await nodes.waitUntilStable(3);
+  await checkConvergence(context);
 }
 
 /** Kills nodes repeatedly. Each failure must be detected within 5 s. */

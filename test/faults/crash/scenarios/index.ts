@@ -73,18 +73,24 @@ export const SCENARIOS: readonly Scenario[] = [
     run: ({ seed, count }) => killAtRandom({ ...KILL, fsync: 'everysec', cycles: count, seed }),
   },
   {
+    name: 'kill-never',
+    small: 5,
+    large: 100,
+    run: ({ seed, count }) => killAtRandom({ ...KILL, fsync: 'never', cycles: count, seed }),
+  },
+  {
     name: 'kill-encrypted',
     small: 10,
     large: 200,
     run: ({ seed, count }) =>
-      killAtRandom({ ...KILL, fsync: 'always', cycles: count, seed, encrypted: true }),
+      killAtRandom({ ...KILL, fsync: 'everysec', cycles: count, seed, encrypted: true }),
   },
   {
     name: 'kill-tier',
     small: 10,
     large: 200,
     run: ({ seed, count }) =>
-      killAtRandom({ ...KILL, fsync: 'always', cycles: count, seed, tier: true }),
+      killAtRandom({ ...KILL, fsync: 'everysec', cycles: count, seed, tier: true }),
   },
   {
     name: 'kill-at-calls',

@@ -1,6 +1,6 @@
 /**
  * Repeatedly kills a node at a random time under write load and restarts it from the same data
- * directory.
+ * directory. No acknowledged write may be lost, whatever `--fsync` says.
  *
  *   start ─▶ check every key ─▶ write ──random time──▶ kill -9 ─▶ start …
  */
@@ -48,12 +48,6 @@ const CYCLES_TO_FILL = 20;
 /** Until then, each cycle writes for so much longer, which costs less than another restart. */
 const FILL_MS = 1500;
 
-/**
- * The permitted loss window: none with `always`, otherwise the 1 s sync interval. The kernel keeps
- * whatever the process had already written.
- */
-const allowedMs = (fsync: FsyncPolicy): number => (fsync === 'always' ? 0 : 1000);
-
 export async function killAtRandom(options: KillOptions): Promise<Results> {
   const results = emptyResults();
   let remaining = options.cycles;
@@ -89,7 +83,7 @@ async function runCycles(
   let last = cycles;
   for (let cycle = 0; cycle <= last; cycle++) {
     const server = await startNode({ folder: join(folder, 'log'), fsync, flags });
-    const loss = { crashMs, allowedMs: allowedMs(fsync), mayEvict };
+    const loss = { crashMs, allowedMs: 0, mayEvict };
     await checkKeys(server, keys, results, loss);
     if (options.tier) tierHits += await fetchTierHits(server);
     const lacksTier = options.tier === true && tierHits === 0;

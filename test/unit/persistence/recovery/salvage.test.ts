@@ -1,9 +1,11 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, readFileSync, renameSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
+import { pathToFileURL } from 'node:url';
 import { expect, test } from 'vitest';
 import { systemClock } from '../../../../src/base/clock.js';
 import { InputError } from '../../../../src/base/errors.js';
+import { packageFile } from '../../../../src/base/packageRoot.js';
 import { systemRandom } from '../../../../src/base/random.js';
 import { encryptedDevice, systemDevice } from '../../../../src/persistence/disk/device.js';
 import { DataKeys, KEY_BYTES } from '../../../../src/persistence/disk/encryption.js';
@@ -262,11 +264,18 @@ test('the folder lock excludes other processes', async () => {
   const lock = lockFolder(folder);
   expect(() => lockFolder(folder)).toThrow(/another process uses/);
   lock.release();
-  const holder = spawn('flock', ['-x', `${folder}/LOCK`, 'sh', '-c', 'echo ready; exec sleep 60']);
+  const module = pathToFileURL(packageFile('dist', 'src', 'persistence', 'disk', 'lock.js'));
+  const hold = `import('${module}').then(({ lockFolder }) => {
+    lockFolder(process.argv[1]);
+    console.log('ready');
+    process.stdin.resume();
+  })`;
+  const holder = spawn(process.execPath, ['--eval', hold, folder]);
   await once(holder.stdout, 'data');
   expect(() => lockFolder(folder)).toThrow(/another process uses/);
   holder.kill('SIGKILL');
   await once(holder, 'exit');
+  lockFolder(folder).release();
 });
 
 test('locking fails on a missing folder or a regular file', () => {
