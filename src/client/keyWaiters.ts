@@ -5,6 +5,11 @@
  *
  * Equal calls form a queue, of which only the first is tried. A change thus costs each client one
  * request, however many of its callers wait.
+ *
+ * A try removes an element, which is lost with its response. So tries follow the rules of BLPOP on
+ * the Redis port. A waiter is tried again only after a node has reported on its keys: the timer
+ * merely reads them, so an idle waiter has no write in flight when its node fails. And a try that
+ * has been sent is never given up while its connection lasts.
  */
 import { onAbort } from '../base/abort.js';
 import { withResolvers } from '../base/promises.js';
@@ -26,9 +31,11 @@ export interface Wait<T> {
   readonly signal: AbortSignal | undefined;
   /** Resolves to undefined if there is nothing yet. */
   attempt(): Promise<T | undefined>;
+  /** Resolves to the version of one of `keys`, or to undefined if it is absent. */
+  versionOf(key: Key): Promise<bigint | undefined>;
 }
 
-/** A watch may be refused or lost, so the first waiter is also tried at this interval. */
+/** A watch may be refused or lost, so the keys are also read at this interval. */
 const POLL_MS = 1000;
 /** The codes of errors that a waiter outlasts, provided that its try has had no effect. */
 const OUTAGES = new Set([
@@ -36,18 +43,18 @@ const OUTAGES = new Set([
   ...['NO_MASTER', 'UNAVAILABLE', 'BUSY', 'SHUTTING_DOWN'],
 ]);
 
-const isOutage = (error: unknown): boolean =>
-  error instanceof OrlopError && error.outcome === 'none' && OUTAGES.has(error.code);
+const isOutage = (error: unknown): error is OrlopError =>
+  error instanceof OrlopError && OUTAGES.has(error.code);
 
 /** It ends only between tries, so that it never drops an element that the node has removed. */
 class Waiter<T> {
   readonly result = withResolvers<T | undefined>();
   isDone = false;
+  /** Why the last try failed, unless a node has responded since. */
+  outage: OrlopError | undefined;
   readonly #wait: Wait<T>;
   #isTrying = false;
   #isOver = false;
-  /** Why the last try failed. */
-  #outage: unknown;
   #cleanUp: (() => void) | undefined;
 
   constructor(wait: Wait<T>) {
@@ -57,12 +64,12 @@ class Waiter<T> {
   /** Never rejects. */
   async try(): Promise<void> {
     this.#isTrying = true;
-    this.#outage = undefined;
+    this.outage = undefined;
     try {
       const value = await this.#wait.attempt();
       if (value !== undefined) this.#finish().resolve(value);
     } catch (error) {
-      if (isOutage(error)) this.#outage = error;
+      if (isOutage(error) && error.outcome === 'none') this.outage = error;
       else this.#finish().reject(error);
     }
     this.#isTrying = false;
@@ -88,7 +95,7 @@ class Waiter<T> {
     if (this.#isTrying || this.isDone) return;
     const { signal } = this.#wait;
     if (signal?.aborted) this.#finish().reject(signal.reason);
-    else if (this.#outage !== undefined) this.#finish().reject(this.#outage);
+    else if (this.outage !== undefined) this.#finish().reject(this.outage);
     else this.#finish().resolve(undefined);
   }
 
@@ -99,31 +106,63 @@ class Waiter<T> {
   }
 }
 
-type QueuedWaiter = Pick<Waiter<unknown>, 'try' | 'isDone'>;
+type QueuedWaiter = Pick<Waiter<unknown>, 'try' | 'isDone' | 'outage'>;
+type WaitedKeys = Pick<Wait<unknown>, 'keys' | 'versionOf'>;
 
 class WaitQueue {
   /** In the order of their arrival. */
   readonly waiters = new Set<QueuedWaiter>();
   readonly #timer: Timer;
   readonly #stopUpdates: () => void;
+  readonly #waited: WaitedKeys;
   #unwatch: (() => void)[] = [];
   #isServing = false;
+  #isPolling = false;
   #mayHaveElement = false;
+  /** The versions at which a poll last led to a try. A stream exists also without new entries. */
+  #triedVersions: string | undefined;
 
-  constructor({ timers }: Runtime, changes: KeyChanges, keys: readonly Key[]) {
-    const wake = (): void => void this.#serve();
-    const watch = (): void => {
+  constructor({ timers }: Runtime, changes: KeyChanges, waited: WaitedKeys) {
+    this.#waited = waited;
+    const poll = (): void => void this.#poll();
+    const watch = (isRenewal: boolean): void => {
       const previous = this.#unwatch;
-      this.#unwatch = keys.map((key) => changes.watchKey(key, wake));
+      this.#unwatch = waited.keys.map((key) => {
+        // The client confirms a renewed watch by itself, which shows nothing about the node.
+        let isFromNode = !isRenewal;
+        return changes.watchKey(key, () => {
+          void (isFromNode ? this.#serve() : this.#poll());
+          isFromNode = true;
+        });
+      });
       for (const unwatch of previous) unwatch();
     };
-    watch();
-    this.#timer = timers.every(POLL_MS, wake);
+    watch(false);
+    this.#timer = timers.every(POLL_MS, poll);
     // The keys may have another master now. After `close`, the tries fail.
     this.#stopUpdates = changes.onUpdate(() => {
-      watch();
-      wake();
+      watch(true);
+      poll();
     });
+  }
+
+  async #poll(): Promise<void> {
+    if (this.#isPolling) return;
+    this.#isPolling = true;
+    const { keys, versionOf } = this.#waited;
+    try {
+      const versions = (await Promise.all(keys.map(versionOf))).map((it) => it ?? '');
+      const [first] = this.waiters;
+      if (first !== undefined) first.outage = undefined;
+      if (versions.every((it) => it === '') || versions.join() === this.#triedVersions) return;
+      this.#triedVersions = versions.join();
+      void this.#serve();
+    } catch (error) {
+      // A try meets the same error, and ends its waiter with it.
+      if (!isOutage(error)) void this.#serve();
+    } finally {
+      this.#isPolling = false;
+    }
   }
 
   async #serve(): Promise<void> {
@@ -135,6 +174,7 @@ class WaitQueue {
       const [first] = this.waiters;
       await first?.try();
       if (first?.isDone) this.#mayHaveElement = true;
+      if (first?.outage !== undefined) this.#triedVersions = undefined;
     }
     this.#isServing = false;
   }
@@ -166,8 +206,9 @@ export class KeyWaiters {
     return waiter.result.promise;
   }
 
-  #enqueue<T>({ id, keys }: Wait<T>, waiter: Waiter<T>, leftMs: number): void {
-    const queue = this.#queues.get(id) ?? new WaitQueue(this.#runtime, this.#changes, keys);
+  #enqueue<T>({ id, keys, versionOf }: Wait<T>, waiter: Waiter<T>, leftMs: number): void {
+    const queue =
+      this.#queues.get(id) ?? new WaitQueue(this.#runtime, this.#changes, { keys, versionOf });
     this.#queues.set(id, queue);
     queue.waiters.add(waiter);
     waiter.block(this.#runtime, leftMs, () => {

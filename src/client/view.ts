@@ -3,6 +3,7 @@
  * serializer and defaults, and the parts that send them. All views of a client share its
  * connections.
  */
+
 import { DATABASE_RULE, isDatabase } from '../base/databases.js';
 import { rejectOnThrow } from '../base/promises.js';
 import { ReadThrough } from '../loading/readThrough.js';
@@ -13,16 +14,18 @@ import {
   type WriteExpiry,
   withDefaultTtl,
 } from '../protocol/arguments.js';
+import { isBytes } from '../protocol/bytes.js';
 import { type Codec, codecOf } from '../protocol/codec.js';
 import { isRead } from '../protocol/commands.js';
 import type { ConsistencyLevel } from '../protocol/consistencyLevel.js';
 import { InvalidArgumentError } from '../protocol/errors.js';
-import { parseTtl } from '../protocol/requestBuilders.js';
-import { readApplied } from '../protocol/results.js';
+import { metaRequest, parseTtl } from '../protocol/requestBuilders.js';
+import { readApplied, readVersion } from '../protocol/results.js';
 import type { SerializerOption } from '../protocol/serializer.js';
 import { requireWellFormed, textBytes } from '../protocol/text.js';
 import { Reads } from './caching/reads.js';
 import { type Send, Tags } from './caching/tags.js';
+import { changePolicy } from './calls/call.js';
 import { type Scope, Submitter } from './calls/submitter.js';
 import { Commands } from './collections/commands.js';
 import { safeListener } from './events.js';
@@ -149,7 +152,7 @@ export class View {
     if (prefix === '') return name as Key;
     if (typeof name === 'string') return name === '' ? name : prefix + name;
     if (typeof name === 'bigint' || Number.isSafeInteger(name)) return prefix + name;
-    if (!(name instanceof Uint8Array) || name.length === 0) return name as Key;
+    if (!isBytes(name) || name.length === 0) return name as Key;
     const start = textBytes(prefix);
     const key = new Uint8Array(start.length + name.length);
     key.set(start);
@@ -173,12 +176,15 @@ export class View {
         onUpdate: (listener) => changes.onUpdate(listener),
         watchKey: (key, wake) => changes.watchKey(key, wake, this.scope.database),
       }),
-      submit: (request, read, options, written) => {
+      submit: (request, read, options, written, outlastsDeadline) => {
         const readOnly = written === undefined;
         const policy = submitter.policy({ level: options?.level, retryWrites: false }, readOnly);
         if (!readOnly) for (const key of written) flights.invalidate(key);
-        return submitter.submit(request, read, options, policy);
+        const own = outlastsDeadline ? changePolicy(policy, { outlastsDeadline }) : policy;
+        return submitter.submit(request, read, options, own);
       },
+      versionOf: (key, options) =>
+        submitter.call(() => metaRequest(key), readVersion, options, true),
     });
   }
 

@@ -25,6 +25,11 @@ export function readTtl(response: ResponseReader): number | undefined {
   return readExists(response) ? (response.ttlMs() ?? Number.POSITIVE_INFINITY) : undefined;
 }
 
+/** The version in the response to a `metaRequest`, or undefined for a miss. */
+export function readVersion(response: ResponseReader): bigint | undefined {
+  return readExists(response) ? response.version() : undefined;
+}
+
 export function failedCondition(status: number): FailedCondition | undefined {
   if (status === OK) return undefined;
   if (status === EXISTS) return 'exists';

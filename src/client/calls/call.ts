@@ -87,6 +87,11 @@ export interface CallPolicy {
   readonly idempotent: boolean;
   /** Whether the caller has a fallback, and so prefers an error to waiting for a failed node. */
   readonly failFast?: boolean | undefined;
+  /**
+   * Whether a request that has been sent waits for its response as long as the connection lasts,
+   * because that response has the only copy of what the request removed.
+   */
+  readonly outlastsDeadline?: boolean | undefined;
   /** In a cluster, routes a single request to the owners with this role, whatever its opcode. */
   readonly intent?: 'read' | 'write' | undefined;
   /** In a cluster, called with the name of each node that a single request is given to. */
@@ -122,6 +127,7 @@ export function changePolicy(policy: CallPolicy, changes: Partial<CallPolicy>): 
     level: changes.level ?? policy.level,
     idempotent: changes.idempotent ?? policy.idempotent,
     failFast: changes.failFast ?? policy.failFast,
+    outlastsDeadline: changes.outlastsDeadline ?? policy.outlastsDeadline,
     intent: changes.intent ?? policy.intent,
     onAttempt: changes.onAttempt ?? policy.onAttempt,
     onMasterLost: changes.onMasterLost ?? policy.onMasterLost,

@@ -325,10 +325,12 @@ export class Dispatcher implements RequestSink, ConnectionOwner {
 
   put(call: Call, index: number, request: Request): void {
     request.id = this.#inFlight.nextId();
-    const database = call.policy?.database;
+    const { policy } = call;
+    const database = policy?.database;
     if (database !== undefined) request.database = database;
     const remainingMs = Math.max(1, Math.ceil(call.deadlineMs - this.#nowMs));
-    request.deadlineMs = remainingMs > MAX_DEADLINE_MS ? 0 : remainingMs;
+    request.deadlineMs =
+      remainingMs > MAX_DEADLINE_MS || policy?.outlastsDeadline ? 0 : remainingMs;
     const control = this.#nextControlRequest?.();
     if (control !== undefined) this.sendControl(control);
     this.#beginWrite();
@@ -438,7 +440,12 @@ export class Dispatcher implements RequestSink, ConnectionOwner {
     const check = (call: Call): void => {
       if (call.done) return;
       if (call.deadlineMs > nowMs) nextMs = Math.min(nextMs, call.deadlineMs);
-      else {
+      else if (call.sent && call.policy?.outlastsDeadline) {
+        this.recordTimeout();
+        this.#inFlight.markLate(call);
+        // After a graceful shutdown it is unsent again, and must then time out.
+        nextMs = Math.min(nextMs, nowMs + this.#context.stallMs);
+      } else {
         this.recordTimeout();
         this.#recordContact(call);
         call.fail(this.#timeoutError(call));

@@ -40,6 +40,8 @@ export class InFlightTable {
   /** At most the earliest of these, so that a request need not look at all of them. */
   #noneOverdueUntilMs = Number.POSITIVE_INFINITY;
   readonly #graceMs: number;
+  /** The calls that are past their deadline, and still wait for their response. */
+  readonly #lateCalls = new WeakSet<Call>();
 
   /** `graceMs` is how long after the end of its hold a response may take. */
   constructor(graceMs: number) {
@@ -118,9 +120,18 @@ export class InFlightTable {
     return call;
   }
 
-  /** Whether a request is in flight whose call has settled without it. */
+  /** From now on the call counts as timed out, although it has not settled. */
+  markLate(call: Call): void {
+    this.#lateCalls.add(call);
+  }
+
+  /** Whether a request is in flight whose call is late, or has settled without it. */
   hasTimedOut(): boolean {
-    return this.#calls.some((call) => call?.done);
+    return this.#calls.some((call) => call !== undefined && this.#isTimedOut(call));
+  }
+
+  #isTimedOut(call: Call): boolean {
+    return call.done || this.#lateCalls.has(call);
   }
 
   /** The size of the request that was sent first, if its call still has time. */
@@ -129,7 +140,8 @@ export class InFlightTable {
     let oldest = -1;
     for (const [slot, call] of this.#calls.entries())
       if (call !== undefined && sequenceOf(slot) < sequenceOf(oldest)) oldest = slot;
-    return this.#calls[oldest]?.done === false ? this.#sizes[oldest] : undefined;
+    const call = this.#calls[oldest];
+    return call === undefined || this.#isTimedOut(call) ? undefined : this.#sizes[oldest];
   }
 
   /** Visits each call once per in-flight request. */

@@ -37,7 +37,10 @@ export interface CommandDeps {
     read: ReadResult<T>,
     options: CollectionOptions | undefined,
     written: readonly Key[] | undefined,
+    outlastsDeadline?: boolean,
   ): Promise<T>;
+  /** Resolves to undefined for an absent key. */
+  versionOf(key: Key, options: CollectionOptions): Promise<bigint | undefined>;
 }
 
 function waitMsOf(wait: number | string = 0): number {
@@ -103,13 +106,14 @@ export class Commands implements Runner, CommandScope {
     const value = copyBytes(request.value as Uint8Array);
     const ownWritten = written.map(ownKey);
     const attempt = () =>
-      this.#deps.submit(uniformRequest({ ...request, key, value }), read, call, ownWritten);
+      this.#deps.submit(uniformRequest({ ...request, key, value }), read, call, ownWritten, true);
     return this.#deps.waiters.wait({
       id: toLatin1(value),
       keys: keys.map(ownKey),
       waitMs,
       signal,
       attempt,
+      versionOf: (key) => this.#deps.versionOf(key, call),
     });
   }
 
