@@ -95,8 +95,7 @@ export interface ClientOptions<V = unknown> {
   readonly timeoutMs?: number | undefined;
   /**
    * Timeout for the `credentials` function, and then for connecting and the handshake, in
-   * milliseconds. Default: 5000. With several URLs, an attempt gets `hedgeMs` at first, and four
-   * times more on each pass, up to this limit.
+   * milliseconds. Default: 5000. With several URLs, the next is tried too after each `hedgeMs`.
    */
   readonly connectTimeoutMs?: number | undefined;
   /**

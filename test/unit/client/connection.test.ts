@@ -93,22 +93,36 @@ describe('connecting', () => {
     expect(client.connected).toBe(true);
   });
 
-  test('rotates quickly through several URLs, with growing timeouts', async () => {
+  test.each([0, 1, 2])('keeps slow attempts, and uses the first to succeed: %d', async (winner) => {
     const env = new FakeEnvironment();
-    env.fraction = 0;
-    createClient(env.runtime, ['ws://silent:1', 'ws://slow:1'], { connectTimeoutMs: 900 });
-    const durations: number[] = [];
-    for (let fromMs = env.nowMs; durations.length < 6; fromMs = env.nowMs) {
-      const { length } = env.sockets;
-      while (env.sockets.length === length) await env.advance(10);
-      durations.push(env.nowMs - fromMs);
+    const urls = ['ws://a:1/v1', 'ws://b:1/v1', 'ws://c:1/v1'];
+    const client = createClient(env.runtime, urls);
+    track(client.get('k'));
+    for (const count of [1, 2, 3, 3]) {
+      expect(env.sockets.map(({ url }) => url)).toEqual(urls.slice(0, count));
+      await env.advance(250);
     }
-    expect(durations).toEqual([250, 250, 900, 900, 900, 900]);
-    expect(env.sockets.slice(0, 3).map(({ url }) => url.slice(5, 9))).toEqual([
-      'sile',
-      'slow',
-      'sile',
-    ]);
+    await env.advance(3000);
+    env.sockets[winner]?.handshake();
+    expect(env.sockets.map((it) => it.terminated)).toEqual(urls.map((_, n) => n !== winner));
+    expect(env.sockets[winner]?.requests()).toMatchObject([{ key: 'k' }]);
+  });
+
+  test('an address that refuses is retried, and is no outage while another is slow', async () => {
+    const env = new FakeEnvironment();
+    const client = createClient(env.runtime, ['ws://slow:1', 'ws://down:1'], { timeoutMs: 1000 });
+    await env.advance(250);
+    for (let n = 0; n < 5; n++) {
+      expect(env.sockets).toHaveLength(2 + n);
+      env.socket.events.onClose(1006, '', refused);
+      await env.advance(300);
+    }
+    const read = track(client.get('k'));
+    await env.tick();
+    env.sockets[0]?.handshake();
+    env.sockets[0]?.respondTo(env.sockets[0].requests());
+    await env.tick();
+    expect(read.value).toBe('k');
   });
 
   test('a handshake that never completes is a failed attempt', async () => {
