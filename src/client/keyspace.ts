@@ -59,7 +59,7 @@ import { SortedSets } from './collections/sortedSets.js';
 import { type KeyScanOptions, scanPages } from './keyScan.js';
 import type { NearCacheStats } from './nearCache/nearCache.js';
 import type { CallOptions } from './options.js';
-import * as limiter from './rateLimit.js';
+import { type RateLimitOptions, type RateLimitResult, rateLimit } from './rateLimit.js';
 import { traced } from './telemetry/tracing.js';
 import type { NamespaceOptions, View } from './view.js';
 
@@ -342,10 +342,9 @@ export abstract class Keyspace<V = unknown, K extends NamespaceKey = Key, In = V
     );
   }
 
-  /** Counts a call in a fixed window, and resolves to `{ allowed, count, remaining, resetMs }`. */
-  rateLimit(key: K, options: limiter.RateLimitOptions): Promise<limiter.RateLimitResult> {
-    const read = limiter.rateLimitReader(options?.limit);
-    return this.#write(() => limiter.rateLimitRequest(this.#view.key(key), options), read, options);
+  /** Counts a call against a limit, and resolves to `{ allowed, count, remaining, resetMs }`. */
+  rateLimit(key: K, options: RateLimitOptions): Promise<RateLimitResult> {
+    return rejectOnThrow(() => rateLimit(this.#submitter, this.#view.key(key), options));
   }
 
   /**

@@ -1,7 +1,9 @@
 /** `orlop/testing`, as applications use it. `npmTarball.nightly.test.ts` runs it in Jest. */
 import { afterAll, afterEach, expect, it, vi } from 'vitest';
+import { seededRandom } from '../../src/base/random.js';
 import { connect } from '../../src/client/index.js';
 import { startTestNode } from '../../src/testing/index.js';
+import { seed } from '../support/seed.js';
 
 const MINUTE_MS = 60_000;
 
@@ -36,6 +38,56 @@ it('opens a new window of a rate limit, also for a client that connects by itsel
   await vi.advanceTimersByTimeAsync(60 * MINUTE_MS);
   expect(await isAllowed()).toBe(true);
 });
+
+it('admits no more than a sliding limit in any window, and says when to try again', async () => {
+  vi.useFakeTimers();
+  const random = seededRandom(seed);
+  const [limit, window] = [50, 3200];
+  const admitted: { atMs: number; cost: number }[] = [];
+  const usedIn = (spanMs: number): number =>
+    admitted.reduce((sum, { atMs, cost }) => sum + (atMs > Date.now() - spanMs ? cost : 0), 0);
+  async function call(cost: number) {
+    const result = await cache.rateLimit('ada', { limit, window, cost, sliding: true });
+    // A call may count for a 32nd of the window too long.
+    expect(result.count - cost).toBeGreaterThanOrEqual(usedIn(window));
+    expect(result.count - cost).toBeLessThanOrEqual(usedIn(window + 100));
+    expect(result.remaining).toBe(limit - result.count + (result.allowed ? 0 : cost));
+    if (result.allowed) admitted.push({ atMs: Date.now(), cost });
+    expect(usedIn(window)).toBeLessThanOrEqual(limit);
+    return result;
+  }
+  let retries = 0;
+  for (let n = 0; n < 300; n++) {
+    vi.advanceTimersByTime(random.below(n % 50 === 0 ? 4000 : 80));
+    const cost = random.below(9);
+    const { allowed, resetMs } = await call(cost);
+    if (allowed || retries++ % 4 > 0) continue;
+    vi.advanceTimersByTime(resetMs - 1);
+    expect(await call(cost)).toMatchObject({ allowed: false, resetMs: 1 });
+    vi.advanceTimersByTime(1);
+    expect(await call(cost)).toMatchObject({ allowed: true });
+  }
+  expect(retries).toBeGreaterThan(0);
+  vi.advanceTimersByTime(window);
+  expect(await cache.has('ada')).toBe(false);
+});
+
+it.each([false, true])(
+  'ends a refusal by a counter without a TTL (sliding: %s)',
+  async (sliding) => {
+    vi.useFakeTimers();
+    const options = { limit: 3, window: '1m', cost: 2, sliding };
+    await cache.incr('ada', 9);
+    expect(await cache.rateLimit('ada', options)).toMatchObject({ resetMs: MINUTE_MS });
+    expect(await cache.ttl('ada')).toBe(MINUTE_MS);
+    vi.advanceTimersByTime(MINUTE_MS);
+    expect(await cache.rateLimit('ada', options)).toMatchObject({ allowed: true, remaining: 1 });
+    expect(await cache.rateLimit('ada', options)).toMatchObject({ allowed: false, count: 4 });
+    await cache.set('ada', 'text');
+    await expect(cache.rateLimit('ada', options)).rejects.toThrow();
+    expect(await cache.get('ada')).toBe('text');
+  },
+);
 
 it('makes a value stale, and then removes it', async () => {
   vi.useFakeTimers();

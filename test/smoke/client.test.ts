@@ -80,6 +80,8 @@ describe.each(SLOW_SUITE_LISTENERS)('the client against a node ($name)', ({ flag
     { limit: -1, window: 1000 },
     { limit: 1.5, window: 1000 },
     { limit: 1, window: 'never' },
+    { limit: 1, window: 1000, cost: -1 },
+    { limit: 1, window: 1000, sliding: 'no' },
     { limit: 1, window: 1000, ttl: 5 },
   ])('rateLimit refuses the options %j and counts nothing', async (options) => {
     const call = cache.rateLimit('k', options as never);
