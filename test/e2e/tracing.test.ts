@@ -193,10 +193,10 @@ it('counts for each namespace, and exports the counts', async () => {
   await registry.metrics();
   expect((await registry.metrics()).split('\n')).toEqual(
     expect.arrayContaining([
-      'orlop_client_reads_total{namespace="",result="hit"} 1',
-      'orlop_client_reads_total{namespace="book",result="miss"} 3',
-      'orlop_client_loads_total{namespace="book",result="error"} 1',
-      'orlop_client_errors_total{namespace="book"} 1',
+      'orlop_client_reads_total{cache_namespace="",result="hit"} 1',
+      'orlop_client_reads_total{cache_namespace="book",result="miss"} 3',
+      'orlop_client_loads_total{cache_namespace="book",result="error"} 1',
+      'orlop_client_errors_total{cache_namespace="book"} 1',
     ]),
   );
   for (const callback of callbacks) callback();

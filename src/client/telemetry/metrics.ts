@@ -19,6 +19,9 @@ interface Metric {
   readonly valuesOf: (stats: NamespaceStats) => Record<string, number>;
 }
 
+/** In Kubernetes, Prometheus gives every series a label `namespace` of its own. */
+const NAMESPACE_LABEL = 'cache_namespace';
+
 const METRICS: readonly Metric[] = [
   {
     name: 'orlop.client.reads',
@@ -55,9 +58,10 @@ function collect(
   metric: Metric,
   report: (value: number, labels: Labels) => void,
 ): void {
-  for (const [namespace, stats] of client.statsByNamespace) {
+  for (const [name, stats] of client.statsByNamespace) {
+    const labels = { [NAMESPACE_LABEL]: name };
     for (const [result, value] of Object.entries(metric.valuesOf(stats)))
-      report(value, result === '' ? { namespace } : { namespace, result });
+      report(value, result === '' ? labels : { ...labels, result });
   }
 }
 
@@ -120,7 +124,7 @@ export function exportToPrometheus<Registry>(
     const counter: PromCounter = new promClient.Counter({
       name: metric.prometheusName,
       help: metric.description,
-      labelNames: ['namespace', 'result'],
+      labelNames: [NAMESPACE_LABEL, 'result'],
       registers: [registry],
       collect: () => {
         counter.reset();
