@@ -2,6 +2,7 @@
 import { systemClock } from '../base/clock.js';
 import { cached } from '../base/memoize.js';
 import type { Client } from '../client/client.js';
+import { InvalidArgumentError } from '../protocol/errors.js';
 import {
   type AdapterOptions,
   fromDigits,
@@ -45,6 +46,7 @@ export class RateLimitStore {
   #twins: Twins | undefined;
   #keys: KeyNamespace;
   #windowMs = 0;
+  #needsPrefix = false;
 
   /**
    * The default prefix is `limit:WINDOW:LIMIT:`, so that different limiters do not share a counter.
@@ -62,7 +64,10 @@ export class RateLimitStore {
     return this.#keys.prefix;
   }
 
-  /** Called by express-rate-limit before any other method. */
+  /**
+   * Called by express-rate-limit before any other method. Throws `InvalidArgumentError` if the store
+   * has no prefix, and one with the same window and limit is in use already.
+   */
   init({ windowMs, limit }: LimiterOptions): void {
     this.#windowMs = fromDigits(windowMs);
     if (this.#allLimiters === undefined) return;
@@ -70,12 +75,24 @@ export class RateLimitStore {
     const name = `${this.#windowMs}:${fixedLimit ?? 'variable'}`;
     this.#twins = cached(this.#twinsByName, name, () => ({ count: 0, hasServed: false }));
     // All instances create their limiters in the same order only at their start. A later one may be
-    // made for each request, and would never refuse any if it had counters of its own.
-    const number = this.#twins.hasServed ? 1 : ++this.#twins.count;
+    // another route's, which needs counters of its own, or be made for each request, which must not.
+    this.#needsPrefix = this.#twins.hasServed;
+    this.#checkPrefix();
+    const number = ++this.#twins.count;
     this.#keys = this.#allLimiters.within(number === 1 ? `${name}:` : `${name}#${number}:`);
   }
 
+  /** express-rate-limit only logs an error of `init`, so counting and clearing throw it again. */
+  #checkPrefix(): void {
+    if (!this.#needsPrefix) return;
+    throw new InvalidArgumentError(
+      'this limiter needs a prefix, because another with the same window and limit has already ' +
+        "counted requests: pass one such as { prefix: 'limit:login:' } to its RateLimitStore",
+    );
+  }
+
   async increment(key: string): Promise<Hits> {
+    this.#checkPrefix();
     if (this.#twins !== undefined) this.#twins.hasServed = true;
     if (this.#keys.backlog.has(key)) await this.#keys.delete(key);
     // The middleware compares the count itself, because its limit can differ for each request.
@@ -103,7 +120,8 @@ export class RateLimitStore {
     await this.#keys.delete(key);
   }
 
-  resetAll(): Promise<void> {
-    return this.#keys.clear();
+  async resetAll(): Promise<void> {
+    this.#checkPrefix();
+    await this.#keys.clear();
   }
 }

@@ -1,5 +1,6 @@
 /** A store for express-session and @fastify/session. Sessions are stored as JSON text. */
 import { systemClock } from '../base/clock.js';
+import { ignore } from '../base/ignore.js';
 import type { Client } from '../client/client.js';
 import type { Ttl } from '../protocol/apiTypes.js';
 import { InvalidArgumentError } from '../protocol/errors.js';
@@ -20,13 +21,25 @@ interface Session {
 }
 
 /** The base class of the store. Only that of express-session has this method, and calls it. */
-type BaseStore = new () => { createSession(request: unknown, data: Session): Session };
+type BaseStore = new () => { createSession(request: SessionRequest, data: Session): Session };
+
+/** It has a `session` already in `reload`, and no `socket` in `load`. */
+interface SessionRequest {
+  readonly session?: unknown;
+  readonly socket?: unknown;
+}
 
 type Callback<T = void> = (error: unknown, result?: T) => void;
 
 function settle<T>(action: () => Promise<T>, callback: Callback<T> = () => {}): void {
   action().then((result) => callback(null, result), callback);
 }
+
+/**
+ * A save cannot tell an expired session from a destroyed one. So a request first extends a session
+ * that has less than this time left, and sets its true expiry when it ends.
+ */
+const LONGEST_REQUEST_MS = 5 * 60_000;
 
 /** Each failed attempt means that another request saved the session, or that a replica lags. */
 const MAX_ATTEMPTS = 100;
@@ -92,18 +105,34 @@ function storeClassOf(
 ): BaseStore {
   /** The objects that stand for a stored session, with its id. Saving one cannot undo a logout. */
   const storedIds = new WeakMap<Session, string | undefined>();
+  /** For the results of `get` that are about to expire. */
+  const extensions = new WeakMap<Session, () => void>();
+  const isExpress = 'createSession' in Store.prototype;
 
   return class OrlopSessionStore extends Store {
     get(id: string, callback: Callback<Session | null>): void {
       settle(async () => {
-        const data: Session | null = JSON.parse((await keys.get(id)) ?? 'null');
-        if (data !== null) storedIds.set(data, id);
+        const key = keys.key(id);
+        const found = keys.backlog.has(id) ? undefined : await keys.client.getWithMeta<string>(key);
+        const data: Session | null = JSON.parse(found?.value ?? 'null');
+        if (found === undefined || data === null) return null;
+        storedIds.set(data, id);
+        if ((found.ttlMs ?? LONGEST_REQUEST_MS) >= LONGEST_REQUEST_MS) return data;
+        const extend = (): void =>
+          void keys.client
+            .touch(key, LONGEST_REQUEST_MS, { ifVersion: found.version })
+            .catch(ignore);
+        // @fastify/session checks the expiry of the cookie itself, and does not show its request.
+        if (isExpress) extensions.set(data, extend);
+        else extend();
         return data;
       }, callback);
     }
 
     /** express-session copies the result of `get` into an object of its own. */
-    override createSession(request: unknown, data: Session): Session {
+    override createSession(request: SessionRequest, data: Session): Session {
+      // A session that the application only polls must still expire.
+      if (request.socket !== undefined && request.session === undefined) extensions.get(data)?.();
       const session = super.createSession(request, data);
       storedIds.set(session, storedIds.get(data));
       return session;

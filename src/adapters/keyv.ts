@@ -24,10 +24,17 @@ export class KeyvOrlop {
   readonly opts = { dialect: 'redis' };
   readonly #all: KeyNamespace;
   readonly #namespaces = new Map<string, KeyNamespace>();
+  #isKeyv6 = false;
 
   /** The default prefix is `keyv:`. Throws `InvalidArgumentError`. */
   constructor(client: Client, options?: AdapterOptions) {
     this.#all = openNamespace(client, options, 'keyv:');
+  }
+
+  /** Only Keyv 6 asks for them. Nothing else tells the store which `deleteMany` is expected. */
+  get capabilities(): undefined {
+    this.#isKeyv6 = true;
+    return undefined;
   }
 
   /** The namespace is escaped, so that clearing `a` leaves `a:b` alone. */
@@ -69,10 +76,13 @@ export class KeyvOrlop {
     return this.#keys.delete(key);
   }
 
-  /** Resolves to whether all keys existed. */
-  async deleteMany(keys: string[]): Promise<boolean> {
-    const deletes = [...new Set(keys)].map((key) => this.delete(key));
-    return !(await Promise.all(deletes)).includes(false);
+  /** Resolves to whether each key existed, or for Keyv 5, to whether all did. */
+  async deleteMany(keys: string[]): Promise<never> {
+    const deletes = new Map<string, Promise<boolean>>();
+    const existed = await Promise.all(
+      keys.map((key) => cached(deletes, key, () => this.delete(key))),
+    );
+    return (this.#isKeyv6 ? existed : !existed.includes(false)) as never;
   }
 
   clear(): Promise<void> {

@@ -380,11 +380,16 @@ function describeLimiters(servers: Servers): void {
     return store;
   }
 
-  it('counts on with a limiter that is created for each request', async () => {
+  it('asks for a prefix if a like limiter has counted already', async () => {
     await servers.clear();
     const client = await servers.connect();
     await openLimits(client).increment('key');
-    expect(await openLimits(client).increment('key')).toMatchObject({ totalHits: 2 });
+    const late = new RateLimitStore(client);
+    expect(() => late.init({ windowMs: 900_000, limit: 2 })).toThrow('needs a prefix');
+    await expect(late.increment('key')).rejects.toThrow('needs a prefix');
+    const other = new RateLimitStore(client);
+    other.init({ windowMs: 900_000, limit: 3 });
+    expect(await other.increment('key')).toMatchObject({ totalHits: 1 });
   });
 
   it('does not count on from a counter that was reset during an outage', async () => {

@@ -56,6 +56,20 @@ export function describeSessions(deployment: Deployment): void {
     expect(hoursOf(await everywhere.ttl(key))).toBe(hours);
   });
 
+  it('keeps a session that is about to expire until its request ends, but not if polled', async () => {
+    const { everywhere } = deployment;
+    const store = createSessionStore(session, everywhere);
+    const minutesLeft = async () => Math.round(((await everywhere.ttl(key)) ?? 0) / 60_000);
+    const application = withSessions(everywhere, { maxAge: 60_000 });
+    application.put('/', async (_request, response) => void response.json(await minutesLeft()));
+    const [url, visit] = [await listen(application), browser()];
+    await visit(url, 'POST');
+    const [key = ''] = await keysOf(everywhere);
+    expect(await (await visit(url, 'PUT')).json()).toBe(5);
+    await promisify(store.load.bind(store))(key.slice('session:'.length));
+    expect(await minutesLeft()).toBe(1);
+  });
+
   it('lists and clears sessions, and revives neither expired nor destroyed ones', async () => {
     const store = createSessionStore(session, deployment.everywhere) as Required<session.Store>;
     const set = promisify(store.set.bind(store));
@@ -111,7 +125,7 @@ export function describeRateLimit(deployment: Deployment): void {
   });
 
   it('takes back skipped requests, but not below zero', async () => {
-    const store = new RateLimitStore(deployment.everywhere);
+    const store = new RateLimitStore(deployment.everywhere, { prefix: 'limit:skipped:' });
     await fetch(await listen(withLimit(store, { skipSuccessfulRequests: true })));
     await expect.poll(() => store.get('127.0.0.1')).toMatchObject({ totalHits: 0 });
     await store.decrement('127.0.0.1');

@@ -32,7 +32,7 @@ export function describeKeyv(deployment: Deployment): void {
   describe.each([
     ['5', (store: KeyvOrlop, options = {}) => new Keyv(store, options)],
     ['6', (store: KeyvOrlop, options = {}) => new Keyv6({ store, ...options }) as unknown as Keyv],
-  ])('version %s', (_, create) => {
+  ])('version %s', (version, create) => {
     const open = (options = {}, client = deployment.everywhere): Keyv =>
       create(new KeyvOrlop(client), options);
 
@@ -52,7 +52,8 @@ export function describeKeyv(deployment: Deployment): void {
       expect(await writer.setMany(entries)).toEqual([true, true]);
       expect(await reader.get(['a', 'c'])).toEqual([{ key: 'a' }, undefined]);
       expect(await reader.hasMany(['b', 'c'])).toEqual([true, false]);
-      await writer.deleteMany(['a', 'b']);
+      expect(await writer.deleteMany(['a'])).toEqual(version === '5' ? true : [true]);
+      expect(await writer.deleteMany(['b', 'c'])).toEqual(version === '5' ? false : [true, false]);
       expect(await reader.get(['a', 'b'])).toEqual([undefined, undefined]);
     });
 
