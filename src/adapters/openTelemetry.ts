@@ -3,6 +3,7 @@
  * conventions for database clients. An error's message may quote a key or a value, so a span gets
  * only its code.
  */
+
 import { tracingChannel } from 'node:diagnostics_channel';
 import {
   type Attributes,
@@ -16,6 +17,7 @@ import {
 import { VERSION } from '../base/version.js';
 import { TRACING_CHANNELS, type TraceMessage } from '../client/telemetry/tracing.js';
 import { checkOptions, optionNames } from '../protocol/arguments.js';
+import { isBytes } from '../protocol/bytes.js';
 import { OrlopError, StatusError } from '../protocol/errors.js';
 import { readText } from '../protocol/text.js';
 
@@ -92,8 +94,7 @@ export function instrument(options: InstrumentOptions = {}): () => void {
       const { operation, key } = message;
       const name = isBatch(message) ? `BATCH ${operation}` : operation;
       const attributes = isClient ? databaseAttributes(message, name) : {};
-      if (options.includeKeys)
-        attributes['orlop.key'] = key instanceof Uint8Array ? readText(key) : key;
+      if (options.includeKeys) attributes['orlop.key'] = isBytes(key) ? readText(key) : key;
       runInSpan(tracer.startSpan(name, { kind, attributes }), message, isClient);
     };
     const { start } = tracingChannel(`orlop:${channel}`);

@@ -34,3 +34,8 @@ export class IdleWatch {
     return this.#idleMs !== before;
   }
 }
+
+/** Unlike `instanceof`, this also holds for a date from another realm. */
+export function isDate(value: unknown): value is Date {
+  return typeof value === 'object' && Object.prototype.toString.call(value) === '[object Date]';
+}

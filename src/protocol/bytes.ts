@@ -26,7 +26,8 @@ export function isShared(bytes: Uint8Array): boolean {
 
 /** Unlike `instanceof`, this also holds for an array from another realm. */
 export function isBytes(value: unknown): value is Uint8Array {
-  return Object.prototype.toString.call(value) === '[object Uint8Array]';
+  if (value instanceof Uint8Array) return true;
+  return ArrayBuffer.isView(value) && (value as Uint8Array)[Symbol.toStringTag] === 'Uint8Array';
 }
 
 /** Up to this length a loop costs less than a view. */

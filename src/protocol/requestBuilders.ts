@@ -4,6 +4,7 @@
  * the deadline.
  */
 
+import { isDate } from '../base/clock.js';
 import { clearTarget } from '../base/databases.js';
 import { parseDurationWithUnit } from '../base/durations.js';
 import { messageOf } from '../base/errors.js';
@@ -20,6 +21,7 @@ import type {
   Ttl,
 } from './apiTypes.js';
 import { checkOptions, optionNames } from './arguments.js';
+import { isBytes } from './bytes.js';
 import { InvalidArgumentError } from './errors.js';
 import { type FullRequest, newRequest, type Request } from './request.js';
 import { encodeSiblingWrite, parseContext } from './siblings.js';
@@ -110,7 +112,7 @@ export function checkCallOptions(options: object | undefined): void {
 }
 
 function isKey(key: unknown): key is Key {
-  return typeof key === 'string' || key instanceof Uint8Array;
+  return typeof key === 'string' || isBytes(key);
 }
 
 /** Validates and returns a key. The UTF-8 length of a string is checked later, on encoding. */
@@ -220,7 +222,7 @@ export function delRequest(key: Key, options?: DelWithMetaOptions, withMeta = fa
 export function touchRequest(key: Key, ttl: Ttl | Date, options?: TouchOptions): Request {
   checkOptions(options, TOUCH_OPTIONS);
   const request = newRequest(OP_TOUCH, checkKey(key));
-  addExpiry(request, ttl instanceof Date ? { expiresAt: ttl } : { ttl });
+  addExpiry(request, isDate(ttl) ? { expiresAt: ttl } : { ttl });
   addVersion(request, options?.ifVersion);
   return request;
 }

@@ -6,7 +6,7 @@
  * not keep a large message alive.
  */
 import { messageOf } from '../base/errors.js';
-import { copyToBuffer } from './bytes.js';
+import { copyToBuffer, isBytes } from './bytes.js';
 import { SerializerMismatchError, ValueError } from './errors.js';
 import { unpack } from './messagePack.js';
 import { readText } from './text.js';
@@ -36,7 +36,7 @@ export class PackedValue {
 /** Chooses the `ENCODING_…` for a value. */
 export function encodingOf(value: unknown): number {
   if (typeof value === 'string') return ENCODING_UTF8;
-  if (value instanceof Uint8Array) return ENCODING_RAW;
+  if (isBytes(value)) return ENCODING_RAW;
   return value instanceof PackedValue ? value.encoding : ENCODING_MSGPACK;
 }
 

@@ -47,6 +47,9 @@ const isAlteredKey = (key: string): boolean => key === '__proto__' || needsEscap
 const isIdentifier = (name: string): boolean =>
   consistsOf(name, `${WORD_CHARACTERS}$`) && !DIGITS.includes(name.charAt(0));
 
+/** The class that msgpackr has seen. Under jsdom, a `Buffer` is no instance of it. */
+const OwnBytes = Uint8Array;
+
 type ViewClass = new (buffer: ArrayBuffer) => ArrayBufferView;
 
 const VIEW_CLASSES: ReadonlyMap<string, ViewClass> = new Map(
@@ -333,11 +336,13 @@ function copyRegExp({ source, flags }: RegExp): RegExp {
 }
 
 function copyView(view: ArrayBufferView): ArrayBufferView {
-  if (isBuffer(view)) return view;
+  if (isBuffer(view) && view instanceof OwnBytes) return view;
   const tag = tagOf(view);
   const View = VIEW_CLASSES.get(tag);
   if (View === undefined) throw new TypeError(`it is a ${tag}, which has no encoding`);
-  return new View(copyBuffer(view.buffer, view.byteOffset, view.byteLength));
+  const copy = new View(copyBuffer(view.buffer, view.byteOffset, view.byteLength));
+  // msgpackr knows only this realm's arrays, and tells a `Buffer` among them by its constructor.
+  return isBuffer(view) ? Object.assign(copy, { constructor: view.constructor }) : copy;
 }
 
 /**

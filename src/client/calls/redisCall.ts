@@ -112,7 +112,7 @@ export function blockingOf({ name, words }: ParsedCall): Blocking | undefined {
 function wordOf(argument: unknown): Key {
   if (typeof argument === 'string') return argument;
   if (typeof argument === 'number' || typeof argument === 'bigint') return String(argument);
-  if (argument instanceof Uint8Array || isBytes(argument)) return argument;
+  if (isBytes(argument)) return argument;
   throw new InvalidArgumentError('an argument must be a string, a number or a Uint8Array');
 }
 

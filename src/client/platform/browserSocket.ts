@@ -28,8 +28,8 @@ export const browserSocket: SocketFactory = (url, events): Socket => {
   socket.binaryType = 'arraybuffer';
   socket.onopen = () => events.onOpen();
   socket.onmessage = ({ data }) => {
-    if (!(data instanceof ArrayBuffer)) return events.onProtocolError('a text message');
-    events.onMessage(new Uint8Array(data));
+    if (typeof data === 'string') return events.onProtocolError('a text message');
+    events.onMessage(new Uint8Array(data as ArrayBuffer));
   };
   socket.onclose = ({ code, reason }) => events.onClose(code, reason, undefined);
   return {

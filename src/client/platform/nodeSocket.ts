@@ -2,11 +2,13 @@
  * Adapts the `ws` package to the client's `Socket` interface. In Node, `#ws` is a build of it as an
  * ES module (`scripts/buildBundle.mjs`). Bun and Deno import the package itself.
  */
+
 import type { TcpNetConnectOpts, Socket as TcpSocket } from 'node:net';
 import { WebSocket } from '#ws';
 import { messageOf } from '../../base/errors.js';
 import { tryParseJson } from '../../base/json.js';
 import { systemRandom } from '../../base/random.js';
+import { isBytes } from '../../protocol/bytes.js';
 import { readProblem } from '../../protocol/http/problem.js';
 import { ALPN_PROTOCOLS, SUBPROTOCOL } from '../../protocol/wire.js';
 import {
@@ -94,7 +96,7 @@ function openSocket(url: string, events: SocketEvents, tls: object): Socket {
     events.onOpen();
   });
   socket.on('message', (data, isBinary) => {
-    if (!isBinary || !(data instanceof Uint8Array)) return events.onProtocolError('a text message');
+    if (!isBinary || !isBytes(data)) return events.onProtocolError('a text message');
     events.onMessage(new Uint8Array(data.buffer, data.byteOffset, data.byteLength));
   });
   socket.on('error', (error) => {

@@ -1,9 +1,11 @@
 /** Validates the client's `tls` option and translates it for node:tls. */
+
 import { type ConnectionOptions, createSecureContext } from 'node:tls';
 import { messageOf } from '../../base/errors.js';
 import { isIp } from '../../base/hosts.js';
 import { withTrustAnchors } from '../../base/trustAnchors.js';
 import { checkOptions, optionNames } from '../../protocol/arguments.js';
+import { isBytes } from '../../protocol/bytes.js';
 import { InvalidArgumentError } from '../../protocol/errors.js';
 import type { TlsOptions } from '../options.js';
 
@@ -28,7 +30,7 @@ export function requireNameCheck(url: string): void {
 function pemOf(tls: TlsOptions, name: 'ca' | 'cert' | 'key'): string | undefined {
   const value = tls[name];
   if (value === undefined) return undefined;
-  const text = value instanceof Uint8Array ? Buffer.from(value).toString() : value;
+  const text = isBytes(value) ? Buffer.from(value).toString() : value;
   const label = name === 'key' ? 'PRIVATE KEY' : 'CERTIFICATE';
   if (typeof text === 'string' && text.includes(`${label}-----`)) return text;
   throw new InvalidArgumentError(

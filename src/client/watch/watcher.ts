@@ -11,6 +11,7 @@ import { withResolvers } from '../../base/promises.js';
 import type { Timer, Timers } from '../../base/timers.js';
 import type { Key } from '../../protocol/apiTypes.js';
 import { checkOptions, optionNames, signalOf } from '../../protocol/arguments.js';
+import { isBytes } from '../../protocol/bytes.js';
 import { CHANGE_CLEAR, CHANGE_SET, type ChangeReader } from '../../protocol/changes.js';
 import {
   ClosedError,
@@ -284,7 +285,7 @@ export class Watcher implements AsyncIterableIterator<WatchEvent, undefined>, As
 }
 
 function prefixBytes(prefix: Key): Uint8Array {
-  if (typeof prefix !== 'string' && !(prefix instanceof Uint8Array))
+  if (typeof prefix !== 'string' && !isBytes(prefix))
     throw new InvalidArgumentError('the prefix must be a string or a Uint8Array');
   if (prefix.length > 0) checkKey(prefix);
   return typeof prefix === 'string' ? textBytes(prefix) : Uint8Array.from(prefix);

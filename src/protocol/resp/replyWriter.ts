@@ -1,6 +1,6 @@
 /** Encodes replies in RESP2 or RESP3, byte for byte as Redis does. */
 
-import { copyView, viewOf } from '../bytes.js';
+import { copyView, isBytes, viewOf } from '../bytes.js';
 import { FrameWriter } from '../frameWriter.js';
 import { ARRAY, BULK, CRLF, digitsOf, endLine, writeHeader } from './command.js';
 import type { Reply, RespVersion } from './reply.js';
@@ -62,7 +62,7 @@ export class ReplyWriter extends FrameWriter {
     if (reply === null) this.null();
     else if (typeof reply === 'number' || typeof reply === 'bigint') this.integer(reply);
     else if (typeof reply === 'string') this.#text(reply);
-    else if (reply instanceof Uint8Array) this.bulk(reply);
+    else if (isBytes(reply)) this.bulk(reply);
     else if ('type' in reply) this.#writeTagged(reply);
     else {
       this.arrayHeader(reply.length);
