@@ -116,7 +116,7 @@ export const ADAPTER_ROWS: readonly Feature[] = [
   {
     name: 'express-rate-limit',
     methods: ['orlop/express-rate-limit'],
-    orlop: (client) => limitJob(new RateLimitStore(client)),
+    orlop: (client) => limitJob(new RateLimitStore(client, { prefix: 'limit:' })),
     async redis({ isCluster, send }) {
       if (isCluster) return undefined;
       const sendCommand = (name: string, ...args: string[]) => send(name.toLowerCase(), ...args);

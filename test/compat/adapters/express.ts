@@ -68,6 +68,10 @@ export function describeSessions(deployment: Deployment): void {
     expect(await (await visit(url, 'PUT')).json()).toBe(5);
     await promisify(store.load.bind(store))(key.slice('session:'.length));
     expect(await minutesLeft()).toBe(1);
+    // The store of @fastify/session is never shown a request.
+    const plain = createSessionStore({ Store: class {} }, everywhere) as session.Store;
+    await promisify(plain.get.bind(plain))(key.slice('session:'.length));
+    expect(await minutesLeft()).toBe(5);
   });
 
   it('lists and clears sessions, and revives neither expired nor destroyed ones', async () => {

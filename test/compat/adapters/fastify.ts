@@ -45,17 +45,6 @@ export function describeFastifySessions(deployment: Deployment): void {
     expect(Math.round(((await deployment.first.ttl(key)) ?? 0) / 3_600_000)).toBe(2);
   });
 
-  it('keeps a session that is about to expire until its request ends', async () => {
-    const { everywhere } = deployment;
-    const visit = browser();
-    await visit(await serve(everywhere), 'POST');
-    const [key = ''] = await keysOf(everywhere);
-    await everywhere.touch(key, '1m');
-    let ttlMs: number | undefined;
-    await visit(await serve(everywhere, async () => (ttlMs = await everywhere.ttl(key))), 'POST');
-    expect(ttlMs).toBeGreaterThan(4 * 60_000);
-  });
-
   it('saves the concurrent requests of one session', async () => {
     const urls = [await serve(deployment.first), await serve(deployment.second)];
     const visit = browser();
