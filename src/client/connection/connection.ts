@@ -111,9 +111,9 @@ export class Connection {
   /** When the latest timer should start or end an attempt. */
   #timerDueMs = Number.POSITIVE_INFINITY;
 
-  /** The connection is idle until `start`. */
+  /** The connection is idle until `start`. The owner may change `urls` while it is down. */
   constructor(urls: readonly string[], context: ClientContext, owner: ConnectionOwner) {
-    this.#urls = [...new Set(urls)];
+    this.#urls = urls;
     this.#context = context;
     this.#owner = owner;
     this.#downSinceMs = context.clock.monotonicMs();
@@ -122,7 +122,7 @@ export class Connection {
       credentials: new CredentialsSource(context),
       expectedIdentity: () => owner.observer.expectedIdentity(),
       startTimer: (delayMs, task) => this.#startTimer(delayMs, task),
-      onDial: () => this.#pending.length < this.#urls.length && this.#startAfter(context.hedgeMs),
+      onDial: () => this.#hasFreeUrl && this.#startAfter(context.hedgeMs),
       // The node is up, and further logins would only add to the load of the others.
       onLogin: () => this.#timer?.cancel(),
       onUp: (attempt, hello) => this.#becomeUp(attempt, hello),
@@ -135,7 +135,7 @@ export class Connection {
 
   /** The URL of the current connection, or of the latest attempt. */
   get url(): string {
-    return this.#urls[this.#urlIndex % this.#urls.length] ?? '';
+    return this.#established?.url ?? this.#urls[this.#urlIndex % this.#urls.length] ?? '';
   }
 
   /** Whether there is no connection and no attempt in progress. */
@@ -234,14 +234,22 @@ export class Connection {
   /** Starts an attempt at the next URL that has none in progress. */
   start(): void {
     const { length } = this.#urls;
-    if (this.#isEnded || this.#established !== undefined || this.#pending.length === length) return;
+    if (this.#isEnded || this.#established !== undefined || !this.#hasFreeUrl) return;
     if (this.#failures <= 1) this.#skipSuspectedUrls();
-    while (this.#pending.some(({ attempt }) => attempt.url === this.url)) this.#urlIndex++;
+    while (this.#isPending(this.url)) this.#urlIndex++;
     if (!this.connecting) this.#startedMs = this.#context.clock.monotonicMs();
     const attempt = new Attempt(this.url, this.#context, this.#attemptOwner);
     const isInFirstRound = length > 1 && this.#failedAttempts + this.#pending.length < length;
     this.#pending.push({ attempt, isInFirstRound });
     attempt.start();
+  }
+
+  #isPending(url: string): boolean {
+    return this.#pending.some(({ attempt }) => attempt.url === url);
+  }
+
+  get #hasFreeUrl(): boolean {
+    return this.#urls.some((url) => !this.#isPending(url));
   }
 
   /** Later attempts try every URL, because only a connection can end a suspicion. */
@@ -255,7 +263,7 @@ export class Connection {
     const { url, dialedMs, openedMs } = attempt;
     this.#abandonAllBut(attempt);
     this.#established = attempt;
-    this.#urlIndex = this.#urls.indexOf(url);
+    this.#urlIndex = Math.max(0, this.#urls.indexOf(url));
     this.#failedAttempts = 0;
     this.#upSinceMs = this.#context.clock.monotonicMs();
     // Opening takes two round trips, and the handshake at least one. Either can also include a wait

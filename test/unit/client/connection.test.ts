@@ -1,12 +1,16 @@
 import { describe, expect, test } from 'vitest';
 import { createClient } from '../../../src/client/client.js';
+import { WATCH_TOPOLOGY_ID } from '../../../src/client/routing/topologyWatch.js';
 import {
   ClosedError,
   DisconnectedError,
   UnauthenticatedError,
 } from '../../../src/protocol/errors.js';
 import { STATUS } from '../../../src/protocol/status.js';
-import { OP_HELLO } from '../../../src/protocol/wire.js';
+import { OP_HELLO, OP_WATCH_TOPOLOGY, RESPONSE_HAS_VALUE } from '../../../src/protocol/wire.js';
+import { encodeTopology } from '../../../src/topology/topologyCodec.js';
+import { firstTopology } from '../cluster/support/clusters.js';
+import { identityOf, members } from './support/fakeCluster.js';
 import {
   FakeEnvironment,
   type ReceivedRequest,
@@ -106,6 +110,21 @@ describe('connecting', () => {
     env.sockets[winner]?.handshake();
     expect(env.sockets.map((it) => it.terminated)).toEqual(urls.map((_, n) => n !== winner));
     expect(env.sockets[winner]?.requests()).toMatchObject([{ key: 'k' }]);
+  });
+
+  test('the connection of pub/sub moves to a member that it has learned of since', async () => {
+    const env = new FakeEnvironment();
+    const client = env.connect();
+    const main = env.socket;
+    track(client.publish('news', 1));
+    const own = env.socket;
+    const topology = firstTopology(members('a', 'b'), 2);
+    main.handshake(1024, identityOf('a', topology));
+    const response = { id: WATCH_TOPOLOGY_ID, opcode: OP_WATCH_TOPOLOGY, status: STATUS.OK };
+    main.respond({ ...response, flags: RESPONSE_HAS_VALUE, body: encodeTopology(topology) });
+    own.events.onClose(1006, '', refused);
+    await env.advance(100);
+    expect(env.socket.url).toContain('127.0.0.1:7001');
   });
 
   test('an address that refuses is retried, and is no outage while another is slow', async () => {
