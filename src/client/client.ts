@@ -208,8 +208,10 @@ export class Client<V = unknown> extends Keyspace<V> {
   }
 
   /**
-   * Ends the client's locks and subscriptions, stops accepting calls, waits up to `drainMs` for
-   * pending ones, rejects the rest with `ClosedError`, and closes all connections. Never rejects.
+   * Lets the loads of `getOrSet` finish, ends the client's locks and subscriptions, stops accepting
+   * calls, and waits for pending ones, all within `drainMs`. Then it gives back the leases of the
+   * remaining loads, rejects the remaining calls with `ClosedError`, and closes all connections.
+   * Never rejects.
    */
   close(options?: CloseOptions): Promise<void> {
     return this.#shared.close(Math.min(options?.drainMs ?? DEFAULT_DRAIN_MS, MAX_TIMER_MS));

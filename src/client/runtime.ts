@@ -1,4 +1,5 @@
 import type { Runtime as BaseRuntime } from '../base/runtime.js';
+import type { BatchScope } from '../loading/batchScope.js';
 import type { SocketFactory } from './connection/socket.js';
 import type { Settings } from './options.js';
 import type { Tracer } from './telemetry/tracing.js';
@@ -19,6 +20,7 @@ export interface Runtime extends BaseRuntime {
   /** Without it, values pass as they are stored, as a backup needs them. */
   readonly gzip?: Gzip;
   readonly createTracer?: (url: string) => Tracer;
+  readonly batchScope?: BatchScope;
   /** For `orlop/testing`: changes when the node's clock jumps ahead of the monotonic one. */
   readonly countTimeJumps?: () => number;
 }

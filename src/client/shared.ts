@@ -2,8 +2,9 @@
 import { ignore } from '../base/ignore.js';
 import { SharedTimers } from '../base/sharedTimers.js';
 import { SlotTable } from '../base/slotTable.js';
+import { BatchScope } from '../loading/batchScope.js';
 import { Counters } from '../loading/counters.js';
-import { Flights } from '../loading/readThrough.js';
+import { Flights } from '../loading/flights.js';
 import { ClosedError } from '../protocol/errors.js';
 import type { PendingSnapshots } from './caching/tags.js';
 import { HeldWrites } from './calls/heldWrites.js';
@@ -19,6 +20,9 @@ import type { ClientContext, Runtime } from './runtime.js';
 import type { Tracer } from './telemetry/tracing.js';
 import { ChangeStreams } from './watch/changeStreams.js';
 
+/** How long `close` waits, beyond its `drainMs`, for the leases of unfinished loads to go back. */
+const RELEASE_MS = 250;
+
 export class Shared {
   readonly context: ClientContext;
   readonly router: Router;
@@ -31,7 +35,8 @@ export class Shared {
   readonly held: HeldWrites;
   /** Each resolves when an adapter has repeated the invalidations that failed. */
   readonly closeDelays = new Set<Promise<void>>();
-  readonly flights = new Flights();
+  readonly flights: Flights;
+  readonly batchScope: BatchScope;
   readonly pendingSnapshots: PendingSnapshots = new SlotTable();
   /** By the name of the namespace; '' for the client's own calls. */
   readonly counters = new Map<string, Counters>();
@@ -45,6 +50,8 @@ export class Shared {
     if (options.tls !== undefined) addresses.forEach(requireTls);
     const seeds = addresses.map(({ url }) => url);
     this.context = context;
+    this.flights = new Flights(Math.min(context.maxInFlightBytes, context.maxQueuedBytes / 2));
+    this.batchScope = runtime.batchScope ?? new BatchScope();
     this.router = new Router(seeds, context, sessionOf(context));
     this.control = new ControlPath(this.router);
     this.changes = new ChangeStreams(this.router);
@@ -69,18 +76,29 @@ export class Shared {
     return this.#pubSub;
   }
 
-  /** Held writes and `closeDelays` are pending calls too, but they need further requests. */
+  /** Loads, held writes and `closeDelays` are pending calls too, but they need further requests. */
   close(drainMs: number): Promise<void> {
-    if (this.held.isEmpty && this.closeDelays.size === 0) return this.#close(drainMs);
-    const { clock, timers } = this.context;
+    const { flights, held, closeDelays } = this;
+    if (flights.isIdle && held.isEmpty && closeDelays.size === 0) return this.#close(drainMs);
+    return this.#drainAndClose(drainMs);
+  }
+
+  async #drainAndClose(drainMs: number): Promise<void> {
+    const { flights, held, closeDelays } = this;
+    const { clock } = this.context;
     const endMs = clock.monotonicMs() + drainMs;
+    await this.#atMost(drainMs, Promise.all([flights.drain(), held.whenSent(), ...closeDelays]));
+    await this.#atMost(RELEASE_MS, flights.leases.close());
+    await this.#close(Math.max(0, endMs - clock.monotonicMs()));
+  }
+
+  #atMost(limitMs: number, work: Promise<unknown>): Promise<void> {
     return new Promise((resolve) => {
-      const close = (): void => {
+      const timer = this.context.timers.after(limitMs, resolve);
+      void work.then(() => {
         timer.cancel();
-        resolve(this.#close(Math.max(0, endMs - clock.monotonicMs())));
-      };
-      const timer = timers.after(drainMs, close);
-      void Promise.all([this.held.whenSent(), ...this.closeDelays]).then(close);
+        resolve();
+      });
     });
   }
 

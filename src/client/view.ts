@@ -213,27 +213,27 @@ export class View {
     const { database, level, near, counters } = this.scope;
     const submit: Send = (request, read, options) => submitter.failFast(request, read, options);
     const emit = safeListener(context.onEvent);
-    return new ReadThrough(
-      {
-        clock: context.clock,
-        random: context.random,
-        timers,
-        counters,
-        tags: this.#tagsOf(submit),
-        trace: tracer && ((key, load) => tracer.trace('load', { key, database }, load)),
-        submit,
-        store: (request, options) => submitter.call(() => request, readApplied, options),
-        renew: (request, options) => {
-          const policy = submitter.policy(options, false);
-          return control.submit(request, readApplied, policy, timeoutOf(context, options));
-        },
-        // A lease is a write, which empties near caches and holds back the reads of a session.
-        mayLeaseEarly: () => nearCaches.isEmpty && router.session?.isActive !== true,
-        onStoreFailed: (key, error) => emit({ type: 'storeFailed', key, error }),
-        watchKey: (key, wake) => changes.watchKey(key, wake, database),
-      },
+    return new ReadThrough({
+      clock: context.clock,
+      random: context.random,
+      timers,
       flights,
-      `${database} ${level} ${near !== undefined}`,
-    );
+      batchScope: this.shared.batchScope,
+      scope: `${database} ${level} ${near !== undefined}`,
+      timeoutMs: context.timeoutMs,
+      counters,
+      tags: this.#tagsOf(submit),
+      trace: tracer && ((key, load) => tracer.trace('load', { key, database }, load)),
+      submit,
+      store: (request, options) => submitter.call(() => request, readApplied, options),
+      renew: (request, options) => {
+        const policy = submitter.policy(options, false);
+        return control.submit(request, readApplied, policy, timeoutOf(context, options));
+      },
+      // A lease is a write, which empties near caches and holds back the reads of a session.
+      mayLeaseEarly: () => nearCaches.isEmpty && router.session?.isActive !== true,
+      onStoreFailed: (key, error) => emit({ type: 'storeFailed', key, error }),
+      watchKey: (key, wake) => changes.watchKey(key, wake, database),
+    });
   }
 }

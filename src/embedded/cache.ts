@@ -1,5 +1,7 @@
 /** The synchronous API of the embedded (in-process) cache. */
 import type { Runtime } from '../base/runtime.js';
+import { Flights } from '../loading/flights.js';
+import { UNREAD } from '../loading/freshness.js';
 import type { BatchLoader } from '../loading/loadBatch.js';
 import type { LoadContext, Loader } from '../loading/loadContext.js';
 import type { GetOrSetOptions } from '../loading/options.js';
@@ -104,6 +106,7 @@ export class Cache<V = unknown> {
   readonly #codec: Codec;
   readonly #settings: CacheSettings;
   readonly #defaults: { readonly ttl: number | undefined };
+  readonly #flights: Flights;
   #loads: Loads | undefined;
 
   /** Given a cache, creates a view of it. */
@@ -112,6 +115,7 @@ export class Cache<V = unknown> {
     this.#defaults = { ttl: settings.ttlMs };
     this.#codec = codec;
     this.#lease = source instanceof Cache ? source.#lease : source;
+    this.#flights = source instanceof Cache ? source.#flights : new Flights(Infinity);
     if (source instanceof Cache) cacheOf.set(this, cacheOf.get(source) ?? source);
     else droppedCaches.register(this, source);
   }
@@ -171,6 +175,11 @@ export class Cache<V = unknown> {
 
   /** Returns the value of `key`, or undefined on a miss. */
   get<T extends V = V>(key: Key): T | undefined {
+    return this.#get(key, false) as T | undefined;
+  }
+
+  /** For a load, the result is that of `LoadTarget.getPlain`. */
+  #get(key: Key, isForLoad: boolean): unknown {
     checkKey(key);
     const lease = this.#lease;
     const { direct } = lease.enter();
@@ -182,9 +191,15 @@ export class Cache<V = unknown> {
       throw lease.errorFor(error);
     }
     lease.leave();
-    if (length === USE_EXECUTOR)
-      return this.#execute(getRequest(key, false), this.#codec.readGet<T>);
-    return length === MISS ? undefined : (direct?.value(length, this.#codec.decode) as T);
+    if (length === MISS) return undefined;
+    if (direct === undefined || length === USE_EXECUTOR)
+      return isForLoad ? UNREAD : this.#execute(getRequest(key, false), this.#codec.readGet);
+    if (!isForLoad) return direct.value(length, this.#codec.decode);
+    try {
+      return direct.hasStalePeriod ? UNREAD : direct.value(length, this.#codec.decode);
+    } catch {
+      return undefined;
+    }
   }
 
   /** Returns whether `key` exists, without copying its value. Counts as a read of the key. */
@@ -248,11 +263,12 @@ export class Cache<V = unknown> {
     this.#loads ??= new Loads(
       {
         codec: this.#codec,
-        get: (key) => this.get(key),
+        getPlain: (key) => this.#get(key, true),
         execute: (request, read) => this.#execute(request, read),
         isClosed: () => this.#lease.isClosed,
       },
       this.#settings.runtime,
+      this.#flights,
     );
     return this.#loads;
   }
@@ -311,7 +327,7 @@ export class Cache<V = unknown> {
   /** Deletes a key. Returns false if it was absent or `ifVersion` did not match. */
   del(key: Key, options?: DelOptions): boolean {
     const request = delRequest(key, options);
-    this.#loads?.invalidate(key);
+    this.#flights.invalidate(key);
     return this.#execute(request, readApplied);
   }
 
@@ -402,7 +418,7 @@ export class Cache<V = unknown> {
 
   /** Deletes all keys. */
   clear(): void {
-    this.#loads?.invalidate(undefined);
+    this.#flights.invalidate(undefined);
     this.#execute(clearRequest(), readOk);
   }
 
@@ -413,9 +429,11 @@ export class Cache<V = unknown> {
 
   /**
    * Detaches this thread, and frees the memory if it is the last. After the creating thread has
-   * closed the cache, no other can attach. Safe to call more than once.
+   * closed the cache, no other can attach. Loads in progress store nothing, and no other thread
+   * waits for them. Safe to call more than once.
    */
   close(): void {
+    void this.#flights.leases.close();
     this.#lease.close();
   }
 

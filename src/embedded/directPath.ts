@@ -8,9 +8,10 @@
 import type { Clock } from '../base/clock.js';
 import { prefixLength } from '../base/databases.js';
 import type { Key } from '../protocol/apiTypes.js';
+import { taggedValueAt } from '../protocol/taggedEntry.js';
 import { readAscii } from '../protocol/text.js';
 import { type Decode, decodeValue } from '../protocol/value.js';
-import { ENCODING_UTF8, MAX_KEY_BYTES } from '../protocol/wire.js';
+import { ENCODING_UTF8, MAX_KEY_BYTES, TYPE_TAGGED } from '../protocol/wire.js';
 import type { Lane } from '../store/lane.js';
 import type { Store } from '../store/store.js';
 import { InboxWriter } from './inboxWriter.js';
@@ -65,6 +66,11 @@ export class DirectPath {
     return length === this.#miss ? MISS : USE_EXECUTOR;
   }
 
+  /** Whether `find` has just found a tagged entry, which here records only a stale period. */
+  get hasStalePeriod(): boolean {
+    return this.#outbox[0] === TYPE_TAGGED;
+  }
+
   /** Decodes the value that `find` has just found. */
   value(length: number, decode: Decode): unknown {
     const outbox = this.#outbox;
@@ -72,7 +78,9 @@ export class DirectPath {
     const encoding = outbox[0] as number;
     if (encoding === ENCODING_UTF8 && outbox[IS_ASCII_AT] === 1 && decode === decodeValue)
       return readAscii(outbox, at, at + length);
-    return decode(outbox, at, at + length, encoding);
+    if (encoding !== TYPE_TAGGED) return decode(outbox, at, at + length, encoding);
+    const innerAt = at + taggedValueAt(outbox.subarray(at));
+    return decode(outbox, innerAt, at + length, outbox[innerAt - 1] as number);
   }
 
   /** A `ttlMs` of 0 means no expiry. Returns false, having stored nothing, if it cannot. */

@@ -14,6 +14,8 @@ import {
 } from '../protocol/taggedEntry.js';
 import { TYPE_TAGGED } from '../protocol/wire.js';
 
+export type Entry = Meta<TaggedEntry>;
+
 export const NO_TAGS: TagSnapshot = new Map();
 
 /** Builds a GET that accepts a plain value and a tagged entry. */
@@ -23,19 +25,24 @@ export function entryRequest(key: Key): Request {
   return request;
 }
 
+/** The stale period of an entry whose inner value the node has sent, in response to a plain GET. */
+export function stalePeriodOf(response: ResponseReader): number {
+  return Number(response.cursor() ?? 0);
+}
+
 /** Copies the item of a response. A plain value becomes an entry without tags. */
-export function entryOf(response: ResponseReader): Meta<TaggedEntry> {
+export function entryOf(response: ResponseReader): Entry {
   const { encoding } = response;
   const bytes = copyToSlab(response.bytes, response.bodyAt, response.bodyEnd);
   const value =
     encoding === TYPE_TAGGED
       ? decodeTaggedEntry(bytes)
-      : { tags: NO_TAGS, staleMs: 0, encoding, value: bytes };
+      : { tags: NO_TAGS, staleMs: stalePeriodOf(response), encoding, value: bytes };
   if (value === undefined) throw new ValueError('the stored tagged entry is malformed');
   return { value, version: response.version() ?? 0n, ttlMs: response.ttlMs() };
 }
 
-export function readEntry(response: ResponseReader): Meta<TaggedEntry> | undefined {
+export function readEntry(response: ResponseReader): Entry | undefined {
   return readExists(response) ? entryOf(response) : undefined;
 }
 

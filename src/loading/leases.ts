@@ -15,10 +15,12 @@
 
 import { ignore } from '../base/ignore.js';
 import type { Runtime } from '../base/runtime.js';
+import { SlotTable } from '../base/slotTable.js';
 import type { Timer } from '../base/timers.js';
 import type { CallOptions, Key } from '../protocol/apiTypes.js';
 import {
   BusyError,
+  ClosedError,
   DisconnectedError,
   OutcomeUnknownError,
   ShuttingDownError,
@@ -27,7 +29,6 @@ import {
 } from '../protocol/errors.js';
 import {
   fillRequest,
-  type LeaseResult,
   leaseRequest,
   readLease,
   releaseRequest,
@@ -39,11 +40,15 @@ import { metaRequest } from '../protocol/requestBuilders.js';
 import type { ResponseReader } from '../protocol/responseReader.js';
 import { readExists } from '../protocol/results.js';
 import { TYPE_TAGGED } from '../protocol/wire.js';
+import { type Entry, entryOf } from './entry.js';
+import type { LoadPolicy } from './options.js';
+import { PendingWork } from './pendingWork.js';
 
 type ReadResult<T> = (response: ResponseReader) => T;
 
 /** A load starts and cancels several timers, so pass `SharedTimers`. */
 export interface LeaseDeps extends Pick<Runtime, 'clock' | 'timers'> {
+  readonly leases: Leases;
   /** Sends a request. It fails instead of waiting for a failed node, and `read` may run later. */
   submit<T>(request: Request, read: ReadResult<T>, options: CallOptions): Promise<T>;
   /** Sends a write. It ignores the circuit breaker, because other clients wait for this write. */
@@ -54,17 +59,22 @@ export interface LeaseDeps extends Pick<Runtime, 'clock' | 'timers'> {
   watchKey(key: Key, wake: () => void): () => void;
 }
 
-export interface LeaseRequest<T = unknown> {
+export interface LeaseRequest {
   readonly key: Key;
-  readonly leaseMs: number;
-  readonly call: CallOptions;
-  /** Reads the key's value, if the response has one. */
-  readonly read: ReadResult<T>;
+  readonly policy: LoadPolicy;
   /** The version of a stored value that the lease may replace. */
-  readonly replaces?: bigint | undefined;
+  readonly replaces: bigint | undefined;
   /** Called before each wait for another holder. */
-  readonly onWait?: (() => void) | undefined;
+  readonly onWait: () => void;
 }
+
+type Held = { readonly kind: 'held'; readonly version: bigint; readonly remainingMs: number };
+
+export type LeaseAnswer =
+  | { readonly kind: 'granted'; readonly lease: HeldLease }
+  | Held
+  /** The key has a value. The entry is undefined if it is malformed. */
+  | { readonly kind: 'value'; readonly version: bigint; readonly entry: Entry | undefined };
 
 /**
  * A caller waits for a holder and for its successor. If loaders keep failing or finding nothing,
@@ -95,57 +105,71 @@ const NODE_FAILURES = [
   UnavailableError,
 ] as const;
 
+/** The leases of one client, so that it can give them back when it closes. */
+export class Leases {
+  /** Counts each lease from its request to the response to its fill or release. */
+  readonly work = new PendingWork();
+  readonly held = new SlotTable<HeldLease>();
+  isClosed = false;
+
+  /** Releases all leases, also those that are granted later, and asks for no more. */
+  close(): Promise<void> {
+    this.isClosed = true;
+    for (const lease of this.held) void lease.release();
+    return this.work.whenIdle();
+  }
+}
+
+/** Reads the value that a response to LEASE has. */
+export function readLeaseValue(response: ResponseReader): LeaseAnswer & { kind: 'value' } {
+  const version = response.version() ?? 0n;
+  try {
+    return { kind: 'value', version, entry: entryOf(response) };
+  } catch {
+    return { kind: 'value', version, entry: undefined };
+  }
+}
+
 /** Sends a request for a lease. One that is granted after the call has failed is released. */
-function requestLease<T>(
-  deps: LeaseDeps,
-  lease: LeaseRequest,
-  request: Request,
-  read: ReadResult<T>,
-): Promise<LeaseResult<T>> {
+async function requestLease(deps: LeaseDeps, lease: LeaseRequest, request: Request) {
+  const { leases } = deps;
+  if (leases.isClosed) throw new ClosedError();
   let hasFailed = false;
-  const readResult: ReadResult<LeaseResult<T>> = (response) => {
-    const result = readLease(response, read);
-    if (hasFailed && result.kind === 'granted') void release(deps, lease, result.version);
-    return result;
+  const read: ReadResult<LeaseAnswer> = (response) => {
+    const result = readLease(response, readLeaseValue);
+    if (result.kind === 'value') return result.entry;
+    if (result.kind === 'held') return result as Held;
+    const held = new HeldLease(deps, lease, result.version);
+    if (hasFailed || leases.isClosed) void held.release();
+    return { kind: 'granted', lease: held };
   };
   request.encoding = TYPE_TAGGED;
-  return deps.submit(request, readResult, lease.call).catch((error) => {
+  leases.work.begin();
+  try {
+    return await deps.submit(request, read, lease.policy.call);
+  } catch (error) {
     hasFailed = true;
     throw error;
-  });
+  } finally {
+    leases.work.end();
+  }
 }
 
 /** Asks for a lease once. */
-export function tryLease<T>(deps: LeaseDeps, lease: LeaseRequest<T>): Promise<LeaseResult<T>> {
-  const { key, leaseMs, replaces, read } = lease;
-  return requestLease(deps, lease, leaseRequest(key, leaseMs, replaces), read);
+export function tryLease(deps: LeaseDeps, lease: LeaseRequest): Promise<LeaseAnswer> {
+  return requestLease(deps, lease, leaseRequest(lease.key, lease.policy.leaseMs, lease.replaces));
 }
 
 /** Gives up the result of a `tryLease` that turned out to be needless. */
-export function discardLease(
-  deps: LeaseDeps,
-  lease: LeaseRequest,
-  result: Promise<LeaseResult<unknown>>,
-): void {
-  result.then((it) => it.kind === 'granted' && release(deps, lease, it.version), ignore);
-}
-
-/** Never rejects, since the lease also ends by itself. */
-function release(deps: LeaseDeps, { key, call }: LeaseRequest, version: bigint): Promise<unknown> {
-  return deps.store(releaseRequest(key, version), call).catch(ignore);
+export function discardLease(answer: Promise<LeaseAnswer>): void {
+  answer.then((it) => (it.kind === 'granted' ? it.lease.release() : undefined), ignore);
 }
 
 /** Takes a lease in place of the value `version`. Undefined if that is gone, or on any failure. */
-export async function replaceByLease(
-  deps: LeaseDeps,
-  lease: LeaseRequest,
-  version: bigint,
-  onVoid: () => void,
-): Promise<HeldLease | undefined> {
-  const request = replaceByLeaseRequest(lease.key, lease.leaseMs, version);
-  const result = await requestLease(deps, lease, request, ignore).catch(ignore);
-  if (result?.kind !== 'granted') return undefined;
-  return new HeldLease(deps, lease, result.version, onVoid);
+export async function replaceByLease(deps: LeaseDeps, lease: LeaseRequest, version: bigint) {
+  const request = replaceByLeaseRequest(lease.key, lease.policy.leaseMs, version);
+  const answer = await requestLease(deps, lease, request).catch(ignore);
+  return answer?.kind === 'granted' ? answer.lease : undefined;
 }
 
 /** Decides how long a waiter tolerates failures after it has found the lease held. */
@@ -166,12 +190,12 @@ class WaitDeadline {
   }
 
   /** Returns whether to keep waiting. */
-  onFailure(error: unknown, { key, call }: LeaseRequest): boolean {
+  onFailure(error: unknown, { key, policy }: LeaseRequest): boolean {
     const { clock } = this.#deps;
     if (this.remainingMs <= 0 || !NODE_FAILURES.some((kind) => error instanceof kind)) return false;
     if (error instanceof UnavailableError && error.code === 'NO_MASTER')
       this.#endMs = Math.min(this.#endMs, clock.monotonicMs() + NO_MASTER_WAIT_MS);
-    const options = { ...call, level: 'one', nearCache: false } as const;
+    const options = { ...policy.call, level: 'one', nearCache: false } as const;
     this.#deps.submit(metaRequest(key), readExists, options).then(() => {
       this.#respondedMs = clock.monotonicMs();
     }, ignore);
@@ -181,24 +205,27 @@ class WaitDeadline {
 
 /**
  * Asks until there is a value or the lease is granted. `held`: `MAX_HOLDERS` stored no value, or
- * the monotonic time `deadlineMs` has passed.
+ * the monotonic time `deadlineMs` has passed. `early` is a request that has been sent already.
  */
-export async function awaitLease<T>(
+export async function awaitLease(
   deps: LeaseDeps,
-  lease: LeaseRequest<T>,
-  deadlineMs?: number,
-): Promise<LeaseResult<T>> {
-  const result = await tryLease(deps, lease);
-  return result.kind === 'held' ? waitForHolder(deps, lease, result, deadlineMs) : result;
+  lease: LeaseRequest,
+  deadlineMs: number,
+  early?: Promise<LeaseAnswer>,
+): Promise<LeaseAnswer> {
+  let answer = early && (await early);
+  // An early request may have passed a delete that the read has waited for.
+  if (answer === undefined || answer.kind === 'value') answer = await tryLease(deps, lease);
+  return answer.kind === 'held' ? waitForHolder(deps, lease, answer, deadlineMs) : answer;
 }
 
 /** The rest of `awaitLease`, after the `first` request has found the lease held. */
-export async function waitForHolder<T>(
+async function waitForHolder(
   deps: LeaseDeps,
-  lease: LeaseRequest<T>,
-  first: LeaseResult<T> & { readonly version: bigint; readonly remainingMs: number },
-  deadlineMs = Number.POSITIVE_INFINITY,
-): Promise<LeaseResult<T>> {
+  lease: LeaseRequest,
+  first: Held,
+  deadlineMs: number,
+): Promise<LeaseAnswer> {
   let held = first;
   const holders = new Set([first.version]);
   let unwatch: (() => void) | undefined;
@@ -213,7 +240,7 @@ export async function waitForHolder<T>(
     while (true) {
       const allowedMs = deadlineMs - deps.clock.monotonicMs();
       if (allowedMs <= 0) return held;
-      lease.onWait?.();
+      lease.onWait();
       unwatch ??= deps.watchKey(lease.key, () => wake());
       const delayMs = Math.ceil(Math.min(deadline.remainingMs, allowedMs, POLL_MS));
       const timer = deps.timers.after(delayMs, wake);
@@ -236,26 +263,29 @@ export async function waitForHolder<T>(
 }
 
 /** Resolves to whether the key still has the lease. Only the granting node needs the renewal. */
-function renewLease(deps: LeaseDeps, lease: LeaseRequest, version: bigint): Promise<boolean> {
-  const options = { timeoutMs: lease.call.timeoutMs, level: 'one', retryWrites: true } as const;
-  return deps.renew(renewRequest(lease.key, version, lease.leaseMs), options);
+function renewLease(deps: LeaseDeps, { key, policy }: LeaseRequest, version: bigint) {
+  const { timeoutMs } = policy.writeCall;
+  const options = { timeoutMs, level: 'one', retryWrites: true } as const;
+  return deps.renew(renewRequest(key, version, policy.leaseMs), options);
 }
 
-/** A granted lease, which is renewed until `end`. */
+/** A granted lease, which is renewed until it is filled or released. */
 export class HeldLease {
+  /** Called if the lease turns out to be lost, or a check of `keepWhile` fails. */
+  onVoid: () => void = ignore;
   readonly #deps: LeaseDeps;
   readonly #lease: LeaseRequest;
   readonly #version: bigint;
-  readonly #onVoid: () => void;
   readonly #timers: Timer[] = [];
+  readonly #slot: number;
   #isKept = true;
 
-  /** `onVoid` is called if the lease turns out to be lost, or a check of `keepWhile` fails. */
-  constructor(deps: LeaseDeps, lease: LeaseRequest, version: bigint, onVoid: () => void) {
+  constructor(deps: LeaseDeps, lease: LeaseRequest, version: bigint) {
     this.#deps = deps;
     this.#lease = lease;
     this.#version = version;
-    this.#onVoid = onVoid;
+    this.#slot = deps.leases.held.add(this);
+    deps.leases.work.begin();
     this.keepWhile(() => renewLease(deps, lease, version));
   }
 
@@ -270,33 +300,39 @@ export class HeldLease {
       const isValid = await check().catch(() => true);
       isPending = false;
       if (isValid || !this.#isKept) return;
-      this.#stop();
-      void this.#release();
-      this.#onVoid();
+      void this.release();
+      this.onVoid();
     };
-    const periodMs = Math.min(Math.ceil(this.#lease.leaseMs / 3), MAX_RENEWAL_PERIOD_MS);
+    const periodMs = Math.min(Math.ceil(this.#lease.policy.leaseMs / 3), MAX_RENEWAL_PERIOD_MS);
     this.#timers.push(this.#deps.timers.every(periodMs, run).unref());
   }
 
-  /** Fills the lease with the value of `set`. Without one, or if that rejects, releases it. */
-  async end(set?: Request): Promise<void> {
-    let isSettled = false;
+  /** Fills the lease with the value of `set`, unless it is lost. If that rejects, releases it. */
+  async fill(set: Request): Promise<void> {
+    if (!this.#isKept) return;
     try {
-      if (set === undefined) return;
-      await this.#deps.store(fillRequest(set, this.#version), this.#lease.call);
-      isSettled = true;
-    } finally {
-      this.#stop();
-      if (!isSettled) await this.#release();
+      await this.#deps.store(fillRequest(set, this.#version), this.#lease.policy.writeCall);
+    } catch (error) {
+      await this.release();
+      throw error;
     }
+    if (this.#stop()) this.#deps.leases.work.end();
   }
 
-  #stop(): void {
+  /** Never rejects, since the lease also ends by itself. */
+  async release(): Promise<void> {
+    if (!this.#stop()) return;
+    const { key, policy } = this.#lease;
+    await this.#deps.store(releaseRequest(key, this.#version), policy.writeCall).catch(ignore);
+    this.#deps.leases.work.end();
+  }
+
+  /** Returns whether the lease was still kept. */
+  #stop(): boolean {
+    if (!this.#isKept) return false;
     this.#isKept = false;
     for (const timer of this.#timers) timer.cancel();
-  }
-
-  #release(): Promise<unknown> {
-    return release(this.#deps, this.#lease, this.#version);
+    this.#deps.leases.held.delete(this.#slot);
+    return true;
   }
 }

@@ -1,6 +1,6 @@
 /**
- * The loader of a `getOrSetMany`. Each key has an attempt of its own, as in `getOrSet`, and the
- * loader is called when every attempt has either asked for a value or said that it needs none now.
+ * The loader of a `getOrSetMany`. Each key has a call of its own, as in `getOrSet`, and the
+ * loader is called when every key has either asked for a value or said that it needs none now.
  *
  * A key that another caller is loading is not waited for, or two batches could wait for each other.
  * If that load fails, the key is passed to a further call.
@@ -9,7 +9,8 @@ import { withResolvers } from '../base/promises.js';
 import type { Key } from '../protocol/apiTypes.js';
 import { InvalidArgumentError } from '../protocol/errors.js';
 import { mapKeyOf } from '../protocol/mapKey.js';
-import type { CacheAsideDeps, Load } from './cacheAside.js';
+import type { BatchRun } from './batchScope.js';
+import type { LoadDeps } from './deps.js';
 import type { EntryControls, LoadContext } from './loadContext.js';
 
 type AnyKey = Key | number | bigint;
@@ -31,8 +32,20 @@ export type BatchLoader<K = Key, T = unknown> = (
   context: BatchLoadContext,
 ) => LoadedValues<T> | PromiseLike<LoadedValues<T>>;
 
+/** One key's part in a batch. */
+export interface BatchKey {
+  readonly batch: object;
+  /** The call of the batch's loader that is loading the key. */
+  run: BatchRun | undefined;
+  /** The key's loader. */
+  readonly load: (context: LoadContext) => Promise<unknown>;
+  /** The key needs no value now. It may be called again, and after `load`. */
+  readonly decline: () => void;
+}
+
 interface Wanted<K> {
   readonly key: K;
+  readonly part: BatchKey;
   readonly context: LoadContext;
   readonly resolve: (value: unknown) => void;
   readonly reject: (error: unknown) => void;
@@ -57,57 +70,73 @@ function valuesById(values: unknown): Map<string, unknown> {
 }
 
 export class LoadBatch<K> {
-  readonly #deps: CacheAsideDeps;
+  readonly #deps: LoadDeps;
   readonly #load: BatchLoader<K>;
+  readonly #hardMs: number;
   #undecided: number;
   readonly #wanted: Wanted<K>[] = [];
 
   /** `size` is the number of calls of `add`. */
-  constructor(deps: CacheAsideDeps, load: BatchLoader<K>, size: number) {
+  constructor(deps: LoadDeps, load: BatchLoader<K>, size: number, hardMs: number) {
     this.#deps = deps;
     this.#load = load;
     this.#undecided = size;
+    this.#hardMs = hardMs;
   }
 
-  /** Returns the loader of one key. */
-  add(key: K): Pick<Load, 'load' | 'onNoLoad'> {
+  add(key: K): BatchKey {
     let isDecided = false;
     const decide = (): void => {
       if (isDecided) return;
       isDecided = true;
-      if (--this.#undecided === 0) void this.#run();
+      if (--this.#undecided === 0 && this.#wanted.length > 0) void this.#run();
     };
     const load = (context: LoadContext): Promise<unknown> => {
       const { promise, resolve, reject } = withResolvers<unknown>();
-      const isFirst = this.#wanted.push({ key, context, resolve, reject }) === 1;
+      const isFirst = this.#wanted.push({ key, part, context, resolve, reject }) === 1;
       if (isFirst && this.#undecided === 0) this.#deps.timers.soon(() => void this.#run());
       decide();
       return promise;
     };
-    return { load, onNoLoad: decide };
+    const part: BatchKey = { batch: this, run: undefined, load, decline: decide };
+    return part;
   }
 
   async #run(): Promise<void> {
     const wanted = this.#wanted.splice(0);
-    if (wanted.length === 0) return;
     const { clock, counters, trace } = this.#deps;
     const startMs = clock.monotonicMs();
     try {
       const byId = new Map(wanted.map((it) => [idOf(it.key), it]));
-      const keys = Array.from(byId.values(), ({ key }) => key);
-      const context = contextOf(wanted, byId);
-      const load = async (): Promise<unknown> => this.#load(keys, context);
+      const load = (): Promise<unknown> => this.#callLoader(wanted, byId);
       const values = valuesById(await (trace ? trace(undefined, load) : load()));
       counters.countLoad(clock.monotonicMs() - startMs, false);
       for (const it of wanted) {
         const id = idOf(it.key);
-        // Two attempts can want a key that was given twice. One of them has the loader's decisions.
+        // Two loads can want a key that was given twice. One of them has the loader's decisions.
         if (byId.get(id) !== it) it.context.skip();
         it.resolve(values.get(id));
       }
     } catch (error) {
       counters.countLoad(clock.monotonicMs() - startMs, true);
       for (const { reject } of wanted) reject(error);
+    }
+  }
+
+  async #callLoader(wanted: readonly Wanted<K>[], byId: ReadonlyMap<string, Wanted<K>>) {
+    const { batchScope, timers } = this.#deps;
+    const keys = Array.from(byId.values(), ({ key }) => key);
+    const context = contextOf(wanted, byId);
+    // The loader of one key can wait for itself only if that key depends on itself.
+    if (keys.length === 1) return this.#load(keys, context);
+    const run: BatchRun = {};
+    for (const { part } of wanted) part.run = run;
+    const timer = timers.after(this.#hardMs, () => batchScope.leave(run));
+    try {
+      return await batchScope.enter(run, () => this.#load(keys, context));
+    } finally {
+      timer.cancel();
+      batchScope.leave(run);
     }
   }
 }

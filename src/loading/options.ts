@@ -1,5 +1,4 @@
 /** The options of `getOrSet`, and their validation. */
-import type { Random } from '../base/random.js';
 import { MAX_TIMER_MS } from '../base/timers.js';
 import type { CallOptions, Expiry } from '../protocol/apiTypes.js';
 import { checkOptions } from '../protocol/arguments.js';
@@ -10,7 +9,7 @@ import { MAX_LEASE_MS, MAX_TTL_MS } from '../protocol/wire.js';
 
 /** Options of `getOrSet`. Durations are milliseconds or strings such as `'10s'`. */
 export interface GetOrSetOptions extends Expiry, CallOptions {
-  /** After this long the load fails with `TimeoutError` and its signal aborts. Default: 1 min. */
+  /** The call fails with `TimeoutError` after this long, waiting included. Default: 1 min. */
   readonly hardTimeout?: number | string | undefined;
   /** How long other callers wait for a load whose process has died. Default: 10 s; at most 1 h. */
   readonly leaseTime?: number | string | undefined;
@@ -32,6 +31,10 @@ export interface GetOrSetOptions extends Expiry, CallOptions {
 export interface LoadPolicy {
   /** The options of its requests. The signal is not among them, since callers share these. */
   readonly call: CallOptions;
+  /** Those of the requests after the loader, which the `hardTimeout` does not shorten. */
+  readonly writeCall: CallOptions;
+  /** The time limit of a request with `call`. */
+  readonly timeoutMs: number;
   readonly tags: readonly string[];
   readonly leaseMs: number;
   readonly hardMs: number;
@@ -73,8 +76,8 @@ function durationMs(name: string, duration: number | string, minMs: number, maxM
   throw new InvalidArgumentError(message, { cause });
 }
 
-/** Throws `InvalidArgumentError` for an invalid option. */
-export function loadPolicyOf(options: GetOrSetOptions): LoadPolicy {
+/** Throws `InvalidArgumentError` for an invalid option. `defaultTimeoutMs` is that of a request. */
+export function loadPolicyOf(options: GetOrSetOptions, defaultTimeoutMs = 0): LoadPolicy {
   checkOptions(options, NAMES);
   const { ttl, expiresAt, timeoutMs, level, retryWrites, nearCache, jitter = 0 } = options;
   const { leaseTime = DEFAULT_LEASE_MS, staleWhileRevalidate = 0, staleIfError = 0 } = options;
@@ -97,9 +100,14 @@ export function loadPolicyOf(options: GetOrSetOptions): LoadPolicy {
   if (softTimeout !== undefined && staleMs === revalidateMs)
     throw new InvalidArgumentError('softTimeout needs a staleIfError above staleWhileRevalidate');
   const tags = options.tags === undefined ? NO_NAMES : checkTags(options.tags);
-  const call = { timeoutMs, level, retryWrites, nearCache, signal: undefined };
+  const writeCall = { timeoutMs, level, retryWrites, nearCache, signal: undefined };
+  // A cache that hangs must leave time for the loader.
+  const limitMs = Math.ceil(hardMs / 2);
+  const isLimited = limitMs < (timeoutMs ?? defaultTimeoutMs);
   return {
-    call,
+    call: isLimited ? { ...writeCall, timeoutMs: limitMs } : writeCall,
+    writeCall,
+    timeoutMs: isLimited ? limitMs : (timeoutMs ?? defaultTimeoutMs),
     tags,
     leaseMs,
     hardMs,
@@ -111,12 +119,4 @@ export function loadPolicyOf(options: GetOrSetOptions): LoadPolicy {
     expiresAt,
     jitter,
   };
-}
-
-/** The expiry to store a value with. `ttlMs` is the loader's choice, if it has made one. */
-export function expiryOf(policy: LoadPolicy, random: Random, ttlMs = policy.ttlMs): Expiry {
-  if (ttlMs === undefined) return { expiresAt: policy.expiresAt };
-  if (ttlMs === Number.POSITIVE_INFINITY) return {};
-  const share = policy.jitter === 0 ? 1 : 1 - policy.jitter * random.fraction();
-  return { ttl: Math.min(Math.ceil(ttlMs * share) + policy.staleMs, MAX_TTL_MS) };
 }

@@ -1,192 +1,78 @@
 /**
- * Request coalescing for `getOrSet` (as in Go's singleflight): the concurrent calls of one client
- * for a key share one attempt (`cacheAside.ts`), which coordinates with other clients.
- *
- * A caller takes a result only if the read or load behind it began after the call did. An older one
- * may predate a write that the caller knows to be complete, through any client. Such a caller waits
- * for the attempt to end or to be voided, and then shares a second one, which is usually a hit.
- *
- * Each caller decodes the value for itself, so it gets its own copy, and the same on a miss as on a
- * hit.
+ * `getOrSet` and `getOrSetMany`. A call begins as a plain GET, and a hit ends there. Only a call
+ * that has found no fresh value becomes a `Caller`, which joins or begins a `Load`.
  */
 
 import { untilAborted } from '../base/abort.js';
-import { ChurnMap } from '../base/churnMap.js';
 import { ignore } from '../base/ignore.js';
-import { withResolvers } from '../base/promises.js';
 import type { Key } from '../protocol/apiTypes.js';
 import { signalOf, toArray } from '../protocol/arguments.js';
 import type { Codec } from '../protocol/codec.js';
 import { InvalidArgumentError } from '../protocol/errors.js';
 import { mapKeyOf } from '../protocol/mapKey.js';
-import { checkKey } from '../protocol/requestBuilders.js';
+import { checkKey, getRequest } from '../protocol/requestBuilders.js';
+import { Caller } from './caller.js';
+import type { Found } from './counters.js';
+import { isRefusal, type LoadDeps, type TagStore } from './deps.js';
+import type { LoadTables } from './flights.js';
 import {
-  type AttemptListener,
-  CacheAside,
-  type CacheAsideDeps,
-  type Load,
-  type Outcome,
-} from './cacheAside.js';
-import type { Counters, Found } from './counters.js';
-import { type BatchLoader, LoadBatch } from './loadBatch.js';
+  ABSENT,
+  absentIfMalformed,
+  NoHit,
+  noHitOf,
+  OUTAGE,
+  readableValue,
+  readHit,
+  staleForMs,
+  UNREAD,
+} from './freshness.js';
+import { discardLease, type LeaseAnswer, tryLease } from './leases.js';
+import type { Load, LoadCall, StartedLoad } from './load.js';
+import { type BatchKey, type BatchLoader, LoadBatch } from './loadBatch.js';
 import { type Loader, throwNoTags } from './loadContext.js';
 import { MissPredictor } from './missPredictor.js';
 import { type GetOrSetOptions, type LoadPolicy, loadPolicyOf } from './options.js';
 
+export interface ReadThroughDeps extends Omit<LoadDeps, 'misses' | 'leases'> {
+  /** The default time limit of a request. */
+  readonly timeoutMs?: number | undefined;
+  /** Whether a needless lease would cost only its request. Without it, none is sent early. */
+  readonly mayLeaseEarly?: (() => boolean) | undefined;
+  /** Views share loads if they have the same scope, which names what makes their reads differ. */
+  readonly scope?: string | undefined;
+}
+
+type Trace = { found?: Found } | undefined;
+/** Starts the call for one key of a batch, and returns its value or a promise of it. */
+type ReadKey = (key: Key, policy: LoadPolicy, batchKey: BatchKey) => unknown;
+
 /** Each key has requests of its own, and with a few tags these must fit the call queue. */
 const MAX_BATCH_KEYS = 10_000;
-
-/** The call of `getOrSet` for one key. Neither it nor a flight is a literal (see `newRequest`). */
-class Caller implements Load {
-  readonly key: Key;
-  readonly codec: Codec;
-  policy: LoadPolicy;
-  readonly load: Loader;
-  onNoLoad: Load['onNoLoad'];
-  /** Its number among the calls of the client. */
-  call = 0;
-  found: Found = 'hit';
-  trace: { found?: Found } | undefined;
-  /** The position of its key in a batch. */
-  index = 0;
-  resolve: (value: unknown, index: number) => void = ignore;
-  reject: (error: unknown) => void = ignore;
-  readonly #counters: Counters;
-
-  constructor(key: Key, codec: Codec, policy: LoadPolicy, load: Loader, counters: Counters) {
-    this.#counters = counters;
-    this.key = key;
-    this.codec = codec;
-    this.policy = policy;
-    this.load = load;
-  }
-
-  /** A caller that has waited for a load had no hit, even if its second attempt is one. */
-  recordAttempt({ found }: CacheAside): void {
-    if (this.found === 'hit') this.found = found;
-  }
-
-  settle(outcome: Outcome): void {
-    if (this.trace) this.trace.found = this.found;
-    this.#counters.countFound(this.found);
-    try {
-      if ('error' in outcome) throw outcome.error;
-      const { value } = outcome;
-      this.resolve(typeof value === 'object' ? this.codec.decodeStored(value) : value, this.index);
-    } catch (error) {
-      this.reject(error);
-    }
-  }
-}
-
-type End = Pick<Outcome, 'lastCall' | 'isHit'>;
-
-/** An attempt in progress, shared by all callers for its key. */
-class Flight implements AttemptListener {
-  readonly attempt: CacheAside;
-  readonly #flights: ChurnMap<string, Flight>;
-  readonly #id: string;
-  readonly #first: Caller;
-  /** The other callers that will take its outcome. */
-  #takers: Caller[] | undefined;
-  #outcome: Outcome | undefined;
-  #end: ReturnType<typeof withResolvers<End>> | undefined;
-
-  constructor(deps: CacheAsideDeps, flights: ChurnMap<string, Flight>, id: string, first: Caller) {
-    this.#flights = flights;
-    this.#id = id;
-    this.#first = first;
-    this.attempt = new CacheAside(deps, first, this);
-  }
-
-  /** Resolves with the outcome, or earlier if the attempt's load is void. */
-  get ended(): Promise<End> {
-    this.#end ??= withResolvers<End>();
-    return this.#end.promise;
-  }
-
-  /** Settles `caller` with the outcome, once there is one. */
-  give(caller: Caller): void {
-    if (this.#outcome === undefined) {
-      this.#takers ??= [];
-      this.#takers.push(caller);
-      return;
-    }
-    caller.recordAttempt(this.attempt);
-    caller.settle(this.#outcome);
-  }
-
-  onVoid(lastCall: number): void {
-    this.#close({ lastCall });
-  }
-
-  onOutcome(outcome: Outcome): void {
-    this.#outcome = outcome;
-    this.#close(outcome);
-    this.give(this.#first);
-    if (this.#takers === undefined) return;
-    for (const caller of this.#takers) this.give(caller);
-  }
-
-  #close(end: End): void {
-    if (this.#flights.get(this.#id) === this) this.#flights.delete(this.#id);
-    this.#end?.resolve(end);
-  }
-}
-
-/** The attempts in progress of one client, with all of its views. */
-export class Flights {
-  /** Calls are numbered in the order in which they begin. */
-  lastCall = 0;
-  /** By the way of reading, and then by `mapKeyOf`. Only equal reads share an attempt. */
-  readonly #variants = new Map<string, ChurnMap<string, Flight>>();
-
-  of(variant: string): ChurnMap<string, Flight> {
-    const known = this.#variants.get(variant);
-    if (known !== undefined) return known;
-    const flights = new ChurnMap<string, Flight>();
-    this.#variants.set(variant, flights);
-    return flights;
-  }
-
-  /** Spares later callers the wait for the pending load of `key`, or of any if it is undefined. */
-  invalidate(key: Key | undefined): void {
-    if (this.#variants.size === 0) return;
-    for (const flights of this.#variants.values()) {
-      if (flights.size === 0) continue;
-      if (key === undefined) flights.clear();
-      else flights.delete(mapKeyOf(key));
-    }
-  }
-}
+const NO_OPTIONS: GetOrSetOptions = {};
 
 /** The caller may reuse its buffer while the load is pending. */
 export const ownKey = (key: Key): Key =>
   typeof checkKey(key) === 'string' ? key : Uint8Array.from(key as Uint8Array);
 
-function bypassNearCache(policy: LoadPolicy): LoadPolicy {
-  if (policy.call.nearCache === false) return policy;
-  return { ...policy, call: { ...policy.call, nearCache: false } };
-}
-
-/** The `getOrSet` and `getOrSetMany` of one view. They reject, and never throw. */
+/** The `getOrSet` and `getOrSetMany` of one view. Their promises reject; they never throw. */
 export class ReadThrough {
-  readonly #deps: CacheAsideDeps;
-  readonly #flights: Flights;
-  readonly #scope: string;
-  /** The flights of the last way of reading, which saves most calls the making of its name. */
-  #last:
-    | (Pick<Load, 'codec' | 'policy'> & { readonly flights: ChurnMap<string, Flight> })
-    | undefined;
+  readonly #deps: LoadDeps & ReadThroughDeps;
+  /** Whether the last entry had tags. A plain GET of the next would then be wasted, too. */
+  #expectsTags = false;
+  /** The loads of the last way of reading, which saves most calls the making of its name. */
+  #last: (Pick<LoadCall, 'codec' | 'policy'> & { readonly tables: LoadTables<Load> }) | undefined;
 
-  /**
-   * The writes of `deps` must not call `flights.invalidate`. Views share attempts if they have the
-   * same `scope`, which names whatever else makes their reads differ, such as the database.
-   */
-  constructor(deps: Omit<CacheAsideDeps, 'lastCall' | 'misses'>, flights: Flights, scope = '') {
-    this.#deps = { ...deps, lastCall: () => flights.lastCall, misses: new MissPredictor() };
-    this.#flights = flights;
-    this.#scope = scope;
+  /** The writes of `deps` must not call `flights.invalidate`. */
+  constructor(deps: ReadThroughDeps) {
+    this.#deps = { ...deps, leases: deps.flights.leases, misses: new MissPredictor() };
+  }
+
+  /** Validates the arguments of a call. Throws `InvalidArgumentError`. */
+  policyOf(load: unknown, options = NO_OPTIONS): LoadPolicy {
+    const policy = loadPolicyOf(options, this.#deps.timeoutMs);
+    if (policy.tags.length > 0 && this.#deps.tags === undefined) throwNoTags();
+    if (typeof load === 'function') return policy;
+    throw new InvalidArgumentError('the loader must be a function');
   }
 
   /** Resolves to the cached value, or else to the result of `load`. Rejects if `load` fails. */
@@ -194,19 +80,13 @@ export class ReadThrough {
     key: Key,
     load: Loader,
     codec: Codec,
-    options: GetOrSetOptions = {},
-    trace?: { found?: Found },
+    options?: GetOrSetOptions,
+    trace?: Trace,
   ): Promise<unknown> {
     try {
-      const policy = this.#policyOf(load, options);
+      const policy = this.policyOf(load, options);
       const signal = signalOf(options);
-      const caller = new Caller(ownKey(key), codec, policy, load, this.#deps.counters);
-      const { promise, resolve, reject } = withResolvers<unknown>();
-      caller.trace = trace;
-      caller.resolve = resolve;
-      caller.reject = reject;
-      this.#begin(caller);
-      return untilAborted(promise, signal);
+      return untilAborted(this.#read(ownKey(key), load, codec, policy, undefined, trace), signal);
     } catch (error) {
       return Promise.reject(error);
     }
@@ -218,81 +98,145 @@ export class ReadThrough {
     keyOf: (name: K) => Key,
     load: BatchLoader<K>,
     codec: Codec,
-    options: GetOrSetOptions = {},
+    options?: GetOrSetOptions,
+    readKey: ReadKey = (key, policy, part) => this.#read(key, part.load, codec, policy, part),
   ): Promise<unknown[]> {
-    const policy = this.#policyOf(load, options);
+    const policy = this.policyOf(load, options);
     const signal = signalOf(options);
     const list = toArray(names);
     if (list.length > MAX_BATCH_KEYS)
       throw new InvalidArgumentError(`getOrSetMany takes at most ${MAX_BATCH_KEYS} keys`);
     const keys = list.map((name) => ownKey(keyOf(name)));
-    const batch = new LoadBatch(this.#deps, load, keys.length);
-    const { promise, resolve, reject } = withResolvers<unknown[]>();
-    const values = new Array<unknown>(keys.length).fill(undefined);
-    let left = keys.length;
-    const accept = (value: unknown, index: number): void => {
-      values[index] = value;
-      if (--left === 0) resolve(values);
-    };
-    if (left === 0) resolve(values);
-    keys.forEach((key, index) => {
-      const { load, onNoLoad } = batch.add(list[index] as K);
-      const caller = new Caller(key, codec, policy, load, this.#deps.counters);
-      caller.onNoLoad = onNoLoad;
-      caller.index = index;
-      caller.resolve = accept;
-      caller.reject = reject;
-      this.#begin(caller);
+    const batch = new LoadBatch(this.#deps, load, keys.length, policy.hardMs);
+    const values = keys.map((key, index) => {
+      const part = batch.add(list[index] as K);
+      try {
+        return readKey(key, policy, part);
+      } catch (error) {
+        part.decline();
+        return Promise.reject(error);
+      }
     });
-    return untilAborted(promise, signal);
+    return untilAborted(Promise.all(values), signal);
   }
 
-  #policyOf(load: unknown, options: GetOrSetOptions): LoadPolicy {
-    const policy = loadPolicyOf(options);
-    if (policy.tags.length > 0 && this.#deps.tags === undefined) throwNoTags();
-    if (typeof load === 'function') return policy;
-    throw new InvalidArgumentError('the loader must be a function');
+  /** Goes on with a call whose first read the in-process cache has made. */
+  resume(
+    call: Pick<LoadCall, 'key' | 'codec' | 'policy' | 'loader' | 'batchKey'>,
+    read: NoHit,
+    started?: StartedLoad,
+  ): Promise<unknown> {
+    const { flights, clock } = this.#deps;
+    const { key, codec, policy, loader, batchKey } = call;
+    const deadlineMs = (started?.run.startMs ?? clock.monotonicMs()) + policy.hardMs;
+    const { work } = flights;
+    const number = ++flights.lastCall;
+    work.begin();
+    const whole = { key, codec, policy, loader, batchKey, number, deadlineMs, work };
+    return this.#serve(whole, read, undefined, undefined, started);
   }
 
-  #flightsOf({ codec, policy }: Load): ChurnMap<string, Flight> {
+  /** Whether a load of the missing `key` is in progress, which a call would join. */
+  isLoading(key: Key, codec: Codec, policy: LoadPolicy): boolean {
+    return this.#tablesOf(codec, policy).misses.has(mapKeyOf(key));
+  }
+
+  /** A miss goes on in a promise's callback, so its loader runs in the caller's async context. */
+  #read(
+    key: Key,
+    loader: Loader,
+    codec: Codec,
+    policy: LoadPolicy,
+    batchKey: BatchKey | undefined,
+    trace?: Trace,
+  ): Promise<unknown> {
+    const { flights, clock, misses } = this.#deps;
+    const { work } = flights;
+    const number = ++flights.lastCall;
+    const deadlineMs = clock.monotonicMs() + policy.hardMs;
+    const reading = this.#lookUp(key, codec, policy);
+    const early = misses.expectsMiss ? this.#leaseEarly(key, codec, policy) : undefined;
+    work.begin();
+    const onRead = (result: unknown, hasFailed?: boolean): unknown => {
+      if (hasFailed || result instanceof NoHit) {
+        if (result === UNREAD) this.#expectsTags = true;
+        const call = { key, codec, policy, loader, batchKey, number, deadlineMs, work };
+        return this.#serve(call, hasFailed ? outageOf(result) : (result as NoHit), early, trace);
+      }
+      if (early !== undefined) discardLease(early);
+      batchKey?.decline();
+      this.#count('hit', trace);
+      work.end();
+      return result;
+    };
+    return reading.then(onRead, (error) => onRead(error, true));
+  }
+
+  /** Resolves to a fresh value, or else to a `NoHit`. */
+  #lookUp(key: Key, codec: Codec, policy: LoadPolicy): Promise<unknown> {
+    const { tags, clock } = this.#deps;
+    if (tags !== undefined && (this.#expectsTags || policy.tags.length > 0))
+      return this.#lookUpTagged(tags, key, codec, policy);
+    const request = getRequest(key, true);
+    return this.#deps.submit(request, (it) => readHit(it, codec, policy, clock), policy.call);
+  }
+
+  async #lookUpTagged(tags: TagStore, key: Key, codec: Codec, policy: LoadPolicy) {
+    const entry = await tags.find(key, policy.tags, policy.call).catch(absentIfMalformed);
+    if (entry === undefined) return ABSENT;
+    if (entry.value.tags.size === 0) this.#expectsTags = false;
+    if (staleForMs(entry, policy, this.#deps.clock) > 0) return noHitOf(entry);
+    const value = readableValue(entry, { codec, policy });
+    return value === undefined ? ABSENT : value;
+  }
+
+  #leaseEarly(key: Key, codec: Codec, policy: LoadPolicy): Promise<LeaseAnswer> | undefined {
+    if (this.#deps.mayLeaseEarly?.() !== true || this.isLoading(key, codec, policy))
+      return undefined;
+    const answer = tryLease(this.#deps, { key, policy, replaces: undefined, onWait: ignore });
+    // It may fail before the read has a response.
+    answer.catch(ignore);
+    return answer;
+  }
+
+  async #serve(
+    call: LoadCall,
+    read: NoHit | { readonly refusal: unknown },
+    early?: Promise<LeaseAnswer>,
+    trace?: Trace,
+    started?: StartedLoad,
+  ): Promise<unknown> {
+    const caller = new Caller(this.#deps, call, this.#tablesOf(call.codec, call.policy), early);
+    try {
+      if (read instanceof NoHit) return await caller.serve(read, started);
+      throw read.refusal;
+    } catch (error) {
+      call.batchKey?.decline();
+      throw error;
+    } finally {
+      caller.discardEarlyLease();
+      this.#count(caller.found ?? 'miss', trace);
+      call.work.end();
+    }
+  }
+
+  #count(found: Found, trace: Trace): void {
+    if (found !== 'miss') this.#deps.misses.recordHit();
+    if (trace !== undefined) trace.found = found;
+    this.#deps.counters.countFound(found);
+  }
+
+  #tablesOf(codec: Codec, policy: LoadPolicy): LoadTables<Load> {
     const { level, nearCache } = policy.call;
     const last = this.#last?.codec === codec ? this.#last : undefined;
     const call = last?.policy.call;
-    if (last && call?.level === level && call?.nearCache === nearCache) return last.flights;
-    const variant = `${codec.format}\n${this.#scope} ${level} ${nearCache !== false}`;
-    this.#last = { codec, policy, flights: this.#flights.of(variant) };
-    return this.#last.flights;
+    if (last && call?.level === level && call?.nearCache === nearCache) return last.tables;
+    const variant = `${codec.format}\n${this.#deps.scope} ${level} ${nearCache !== false}`;
+    this.#last = { codec, policy, tables: this.#deps.flights.tablesOf(variant) };
+    return this.#last.tables;
   }
+}
 
-  #begin(caller: Caller): void {
-    caller.call = ++this.#flights.lastCall;
-    this.#join(this.#flightsOf(caller), mapKeyOf(caller.key), caller);
-  }
-
-  #join(flights: ChurnMap<string, Flight>, id: string, caller: Caller): void {
-    const existing = flights.get(id);
-    if (existing === undefined) {
-      const flight = new Flight(this.#deps, flights, id, caller);
-      flight.attempt.start();
-      flights.set(id, flight);
-      return;
-    }
-    caller.onNoLoad?.();
-    if (caller.call <= existing.attempt.lastCall) existing.give(caller);
-    else this.#joinLate(flights, id, caller, existing);
-  }
-
-  /** It waits through a promise, so that its own loader would run in its asynchronous context. */
-  #joinLate(flights: ChurnMap<string, Flight>, id: string, caller: Caller, flight: Flight): void {
-    void flight.ended.then(({ lastCall, isHit }) => {
-      if (caller.call <= lastCall) {
-        flight.give(caller);
-        return;
-      }
-      caller.recordAttempt(flight.attempt);
-      // A near cache may not know yet that a tag of the loaded value was invalidated.
-      if (!isHit) caller.policy = bypassNearCache(caller.policy);
-      this.#join(flights, id, caller);
-    });
-  }
+function outageOf(error: unknown): NoHit | { readonly refusal: unknown } {
+  return isRefusal(error) ? { refusal: error } : OUTAGE;
 }

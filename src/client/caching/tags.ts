@@ -18,7 +18,7 @@ import { ignore } from '../../base/ignore.js';
 import { memoize } from '../../base/memoize.js';
 import { rejectOnThrow, withResolvers } from '../../base/promises.js';
 import type { SlotTable } from '../../base/slotTable.js';
-import type { TagStore } from '../../loading/cacheAside.js';
+import type { TagStore } from '../../loading/deps.js';
 import { entryRequest, NO_TAGS, readEntry } from '../../loading/entry.js';
 import type { Key, Meta, SetOptions } from '../../protocol/apiTypes.js';
 import { signalOf } from '../../protocol/arguments.js';
@@ -226,7 +226,6 @@ export function hasTags<T extends object>(options: T | undefined): options is T 
 /** The tags of one database. Its methods reject, and never throw, except for `tokensForWrite`. */
 export class Tags implements TagStore {
   readonly #deps: TagsDeps;
-  #expectsTags = false;
   /** By tag, the reads in progress for `snapshotBeforeLoad` and for `snapshotAt`. */
   readonly #tokenReads = new Map<string, Promise<string>>();
   readonly #ageReads = new Map<string, Promise<AgedToken | undefined>>();
@@ -239,25 +238,6 @@ export class Tags implements TagStore {
 
   #begin(options: CallOptions | undefined): Steps {
     return new Steps(this.#deps, options);
-  }
-
-  /** Like `find`, but tries the faster GET of a plain value first, unless the last had tags. */
-  lookUp(
-    key: Key,
-    tags: readonly string[],
-    options: CallOptions,
-  ): Promise<Meta<TaggedEntry> | undefined> {
-    if (tags.length > 0) return this.find(key, tags, options);
-    if (this.#expectsTags) return this.#findAndLearn(key, options);
-    const read: typeof readEntry = (response) =>
-      mayBeTagged(response) ? adopted(this.#findAndLearn(key, options)) : readEntry(response);
-    return this.#deps.send(getRequest(key, true), read, options);
-  }
-
-  async #findAndLearn(key: Key, options: CallOptions): Promise<Meta<TaggedEntry> | undefined> {
-    const item = await this.find(key, [], options);
-    this.#expectsTags = item === undefined || item.value.tags.size > 0;
-    return item;
   }
 
   /** The tokens of `tags`, which must have passed `checkTags`, are read along with the entry. */

@@ -3,6 +3,7 @@ import { performance } from 'node:perf_hooks';
 import { clockOf } from '../../base/clock.js';
 import { systemRandom } from '../../base/random.js';
 import { zlibGzip } from '../../base/zlibGzip.js';
+import { nodeBatchScope } from '../../loading/nodeBatchScope.js';
 import { ChannelTracer } from '../telemetry/channelTracer.js';
 import { nodeTimers } from './nodeTimers.js';
 
@@ -12,5 +13,6 @@ export const nodeRuntime = {
   timers: nodeTimers,
   random: systemRandom,
   gzip: zlibGzip,
+  batchScope: nodeBatchScope,
   createTracer: (url: string) => new ChannelTracer(url),
 };

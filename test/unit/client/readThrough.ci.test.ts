@@ -279,16 +279,6 @@ describe('on one client, a value', () => {
     expect([joined.value, fleet.rig.get(KEY)]).toEqual(['new', 'new']);
   });
 
-  test('is loaded by a third caller if the second loader hangs too', async () => {
-    const fleet = new Fleet();
-    const hung = await fleet.start({ hardTimeout: '1s' });
-    const second = await fleet.start({ hardTimeout: '1s' }, hung.client);
-    await fleet.wait(1);
-    const third = track(hung.client.getOrSet(KEY, () => 'new'));
-    await fleet.wait(1);
-    expect([second.loader.calls, third.value, fleet.rig.get(KEY)]).toEqual([1, 'new', 'new']);
-  });
-
   test('is loaded once more for all later callers if it was not stored', async () => {
     const fleet = new Fleet();
     const { client, end } = await fleet.start();
@@ -352,10 +342,12 @@ describe('among several clients', () => {
   test('one takes over from a hung loader, and none waits for a third', async () => {
     const fleet = new Fleet();
     const calls = [];
-    for (let n = 0; n < 4; n++) calls.push(await fleet.start({ hardTimeout: '2s' }));
+    for (const hardTimeout of ['2s', '1m', '1m', '1m'])
+      calls.push(await fleet.start({ hardTimeout }));
     const loads = [];
     for (let second = 0; second < 5; second++) {
       loads.push(calls.filter(({ loader }) => loader.calls > 0).length);
+      if (second === 3) await calls[1]?.end(FAILURE);
       await fleet.wait(1);
     }
     expect(loads).toEqual([1, 1, 2, 2, 4]);
@@ -863,15 +855,19 @@ describe('getOrSetMany', () => {
     const fleet = new Fleet();
     const client = fleet.connect();
     const options = { ttl: '1m', staleWhileRevalidate: '1m' };
+    await resultOf(
+      fleet,
+      client.getOrSet('stale', () => 'cached', options),
+    );
+    await fleet.wait(61);
     void client.set('fresh', 'cached');
-    void client.set('stale', 'cached', { ttl: '1s' });
     const load = loaderOf('new ');
     const keys = ['a', 'fresh', 'stale', 'b', 'a'];
     const values = await resultOf(fleet, client.getOrSetMany(keys, load, options));
     expect(values).toEqual(['new a', 'cached', 'cached', 'new b', 'new a']);
     expect(load.mock.calls.map(([given]) => given)).toEqual([['a', 'b', 'stale']]);
     expect(fleet.rig.get('stale')).toBe('new stale');
-    expect(client.stats).toMatchObject({ hits: 1, misses: 3, stale: 1, loads: 1 });
+    expect(client.stats).toMatchObject({ hits: 1, misses: 4, stale: 1, loads: 2 });
   });
 
   test('lets the loader leave out keys, and decide for each', async () => {
