@@ -48,6 +48,7 @@ const BENCHES: Readonly<Record<string, Bench>> = {
   'plain-client': {
     run: async (s) => (await import('./cluster/plainClient.js')).benchPlainClient(s),
   },
+  host: { run: async (s) => (await import('./cluster/host.js')).benchHost(s) },
   everyday: { run: async (s) => (await import('./cluster/everyday.js')).benchEveryday(s) },
   'redis-cluster': {
     run: async (s) => (await import('./cluster/redisCluster.js')).benchRedisCluster(s),

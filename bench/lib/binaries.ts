@@ -13,7 +13,7 @@ import type { TlsFiles } from './servers.js';
 /** A server program. */
 export interface Binary {
   /** The `system` of its result rows. */
-  readonly id: System | PeerId | 'baseline';
+  readonly id: System | PeerId | 'baseline' | 'thin';
   /** The `server` of its result rows, and its name in tables: `Redis 8.8.0`. */
   readonly name: string;
   /** Determines its protocol and command line. Valkey shares both with Redis. */

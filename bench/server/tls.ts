@@ -2,34 +2,15 @@
  * The cost of TLS: server CPU per operation with TLS, divided by that without, for Orlop and for
  * Redis. All four servers run at once, and alternate within each round.
  */
-import { writeFileSync } from 'node:fs';
-import { join } from 'node:path';
-import { systemClock } from '../../src/base/clock.js';
-import { issueCertificate } from '../../src/security/certificateAuthority.js';
 import { type Binary, findPeers, ORLOP } from '../lib/binaries.js';
+import { writeCertificate } from '../lib/certificate.js';
 import { temporaryDirectory } from '../lib/cleanup.js';
 import { median, medianRatio, type Row, table, usText } from '../lib/report.js';
-import type { TlsFiles } from '../lib/servers.js';
 import type { Settings } from '../lib/settings.js';
 import { cpuUsOf, type LoadResult, loadTable, measure, rowOf, withTargets } from './loadTest.js';
 import { DEPTH_1, DEPTH_64 } from './scenarios.js';
 
 const SCENARIOS = [DEPTH_1, DEPTH_64];
-const DAY_MS = 86_400_000;
-
-async function writeCertificate(directory: string): Promise<TlsFiles> {
-  const nowMs = systemClock.nowMs();
-  const validity = { notBeforeMs: nowMs, notAfterMs: nowMs + DAY_MS };
-  const { cert, key } = await issueCertificate({
-    commonName: 'bench',
-    usage: 'server',
-    ...validity,
-  });
-  const files = { certFile: join(directory, 'cert.pem'), keyFile: join(directory, 'key.pem') };
-  writeFileSync(files.certFile, cert);
-  writeFileSync(files.keyFile, key);
-  return files;
-}
 
 function ratioTable(results: readonly LoadResult[], binaries: readonly Binary[]): string {
   const lines = SCENARIOS.flatMap((scenario) =>

@@ -5,7 +5,7 @@ import { promisify } from 'node:util';
 import type { Binary } from '../binaries.js';
 import type { Defer } from '../cleanup.js';
 import { call, withPipeline } from '../respCalls.js';
-import { freePort } from '../servers.js';
+import { freePort, type TlsFiles } from '../servers.js';
 import { waitFor } from '../waitFor.js';
 import { type DeploymentOptions, RespDeployment } from './deployment.js';
 
@@ -20,7 +20,12 @@ export async function runTool(
   return (await promisify(execFile)(join(dirname(redis.path ?? ''), name), args)).stdout;
 }
 
-abstract class RedisDeployment extends RespDeployment {
+interface RedisOptions extends DeploymentOptions {
+  /** Encrypts the replication of `RedisReplicas`, but not the clients' connections. */
+  readonly linkTls?: TlsFiles | undefined;
+}
+
+abstract class RedisDeployment extends RespDeployment<RedisOptions> {
   override async launchAll(): Promise<void> {
     // A replica needs the port of its primary.
     for (const n of this.initialNodes) await this.launch(n);
@@ -46,6 +51,8 @@ abstract class RedisDeployment extends RespDeployment {
 
 /** Node 0 is the primary. */
 export class RedisReplicas extends RedisDeployment {
+  #tlsPort = 0;
+
   override async start(): Promise<this> {
     await this.launchAll();
     const replicas = `${this.running.size - 1}`;
@@ -60,7 +67,16 @@ export class RedisReplicas extends RedisDeployment {
   }
 
   protected async roleFlagsOf(n: number): Promise<string[]> {
-    return n === 0 ? [] : ['--replicaof', '127.0.0.1', `${this.respPort(0)}`];
+    const { linkTls } = this.options;
+    const follow = (port: number): string[] => ['--replicaof', '127.0.0.1', `${port}`];
+    if (linkTls === undefined) return n === 0 ? [] : follow(this.respPort(0));
+    this.#tlsPort ||= await freePort();
+    const { certFile, keyFile } = linkTls;
+    return [
+      ...['--tls-cert-file', certFile, '--tls-key-file', keyFile, '--tls-ca-cert-file', certFile],
+      ...['--tls-replication', 'yes', '--tls-auth-clients', 'no'],
+      ...(n === 0 ? ['--tls-port', `${this.#tlsPort}`] : follow(this.#tlsPort)),
+    ];
   }
 }
 
