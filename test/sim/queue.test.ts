@@ -3,4 +3,4 @@ import { describe } from 'vitest';
 import { testAllSeeds } from './seeds.js';
 
 describe('job queues under faults', () => testAllSeeds('queue'));
-describe('job queues on damaged and older data directories @nightly', () => testAllSeeds('damage'));
+describe('job queues on damaged and older data directories', () => testAllSeeds('damage'));

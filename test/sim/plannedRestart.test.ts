@@ -89,7 +89,7 @@ async function countKeptKeys(
   return kept;
 }
 
-it('a node that has missed no more than its hints hold keeps all its keys', async () => {
+it('a node that has missed no more than its hints hold keeps its keys @nightly', async () => {
   expect(await countKeptKeys(16 * MIB, [])).toBe(KEYS.length);
 });
 
@@ -101,11 +101,11 @@ it('a node that has missed more drops the keys that the others have evicted', as
   expect(await countKeptKeys(100 * KIB, [])).toBe(0);
 });
 
-it('drops them also if they are only in its log until a later start', async () => {
+it('drops them also if they are only in its log until a later start @nightly', async () => {
   expect(await countKeptKeys(100 * KIB, [], undefined, { returnsSmaller: true })).toBe(0);
 });
 
-it('drops them also after a missed touch, whose version is as old as its value', async () => {
+it('drops them also after a missed touch, which keeps the version @nightly', async () => {
   const touches = KEYS.map((key): Command => ['EXPIRE', key, '1']);
   // These are in another slot, and so do not raise the eviction watermarks of the keys.
   const pages = PAGES.map((key): Command => ['SET', `{other}${key}`, PAGE]);
@@ -113,13 +113,13 @@ it('drops them also after a missed touch, whose version is as old as its value',
 });
 
 it.each([[[]], [['n2', 'n3']]])(
-  'drops them also if a scan could not list them, with restarts of %j',
+  'drops them also if a scan could not list them, with restarts of %j @nightly',
   async (restarted) => {
     expect(await countKeptKeys(16 * MIB, restarted, undefined, { isScanned: true })).toBe(0);
   },
 );
 
-it('another replica neither confirms such keys nor fetches them again', async () => {
+it('another replica neither confirms such keys nor fetches them again @nightly', async () => {
   const count = (isScanned: boolean): Promise<number> =>
     countKeptKeys(16 * MIB, [], undefined, { isScanned, n3HasRoom: true });
   expect(await count(false)).toBeGreaterThan(0);

@@ -5,7 +5,6 @@ import { FLAG_VERSION, OP_GET, OP_PURGE } from '../../src/protocol/wire.js';
 import { loadScriptEngine } from '../../src/redis/scripting/evalCommands.js';
 import { PEER } from '../../src/security/principal.js';
 import { membersOf } from '../../src/topology/topology.js';
-import { nightlyAfterFirst } from '../support/sets.js';
 import { DEMOTION_MS, Fixture, ONE_QUEUE, QUEUE, QUEUE_KEY } from './durableFixture.js';
 import { freeWorlds } from './world.js';
 
@@ -28,7 +27,7 @@ async function withLaggingOwner(flags: Flags = {}) {
   return { fixture, cluster, master, behind, ahead, push, members };
 }
 
-it('replaces no owner that may have the only copy, and names those owners', async () => {
+it('replaces no owner that may have the only copy, and names them @nightly', async () => {
   const setup = await withLaggingOwner({ 'replace-after': '6s' });
   const { fixture, cluster, master, behind, ahead, push, members } = setup;
   cluster.heal();
@@ -88,7 +87,7 @@ it('goes on from the only copy that is left once all owners have answered, and w
   expect(cluster.logged.join()).toContain('has lost data');
 });
 
-it('counts an owner that was only killed, and goes on without the master', async () => {
+it('counts an owner that was only killed, and goes on without the master @nightly', async () => {
   const { cluster, master, ahead, push } = await withLaggingOwner();
   for (const id of [master, ahead]) await cluster.stop(id, 'SIGKILL');
   cluster.heal();
@@ -98,7 +97,7 @@ it('counts an owner that was only killed, and goes on without the master', async
   expect(await push()).toBe('OK :3');
 });
 
-it('counts an owner that has lost its disk again once it has caught up', async () => {
+it('counts an owner that has lost its disk again once it has caught up @nightly', async () => {
   const { fixture, cluster, master, ahead, push } = await withLaggingOwner();
   await cluster.wipe(ahead);
   cluster.heal();
@@ -127,7 +126,7 @@ it('undoes no delete whose tombstone is gone, when all nodes restart', async () 
   expect(await fixture.run(behind, 'LLEN jobs')).toBe('OK :0');
 });
 
-it('lets no successor that cannot hold a value serve the one before, and says why', async () => {
+it('lets no successor that cannot hold a value serve the one before @nightly', async () => {
   const fixture = await Fixture.start(3, ONE_QUEUE);
   const { cluster } = fixture;
   const [master] = await fixture.roles();
@@ -163,8 +162,8 @@ const RESTARTS = [
   { signal: 'SIGKILL', unsharded: undefined },
 ] as const;
 
-it.each([...RESTARTS.slice(0, 1), ...nightlyAfterFirst(RESTARTS.slice(1))])(
-  'compares no keys after a $signal of all idle nodes, unsharded: $unsharded',
+it.each(RESTARTS)(
+  'compares no keys after a $signal of all idle nodes, unsharded: $unsharded @nightly',
   async ({ signal, unsharded }) => {
     const fixture = await Fixture.start(3, { ...ONE_QUEUE, 'unsharded-databases': unsharded }, 2);
     const { cluster, workload } = fixture;
@@ -184,7 +183,7 @@ it.each([...RESTARTS.slice(0, 1), ...nightlyAfterFirst(RESTARTS.slice(1))])(
   },
 );
 
-it('has a successor roll back its own writes, also an edit of a large list', async () => {
+it('has a successor roll back its own writes, also in a large list @nightly', async () => {
   const fixture = await Fixture.start(5, { ...ONE_QUEUE, 'max-value': '16kb' });
   const { cluster } = fixture;
   const [master] = await fixture.roles();
@@ -216,8 +215,8 @@ it('has a successor roll back its own writes, also an edit of a large list', asy
   expect(keys.slice(1).map((key) => fixture.copiesOf(key)[0])).toEqual(['old', '', 'v']);
 });
 
-it.each(nightlyAfterFirst(['stop', 'wipe']))(
-  'goes on writing to a large busy list after the %s of a replica',
+it.each(['stop', 'wipe'])(
+  'goes on writing to a large busy list after the %s of a replica @nightly',
   async (fault) => {
     const fixture = await Fixture.start(3, {
       quota: '2=16mb:noeviction',
@@ -253,8 +252,8 @@ it.each(nightlyAfterFirst(['stop', 'wipe']))(
   },
 );
 
-it.each(nightlyAfterFirst(['successor', 'follower']))(
-  'gives a %s a list that does not fit beside its older copy',
+it.each(['successor', 'follower'])(
+  'gives a %s a list that does not fit beside its older copy @nightly',
   async (role) => {
     const flags = { quota: '2=24mb:noeviction', 'max-value': '64kb', memory: '48mb' };
     const fixture = await Fixture.start(5, flags);
