@@ -1,42 +1,23 @@
-/// <reference lib="esnext.disposable" preserve="true" />
-/**
- * The client API. Calls made in the same event-loop tick share frames, so manual
- * batching is unnecessary. Every call settles by its deadline, whatever happens to the node. There
- * are no events that must be handled, and none can crash the process.
- */
-import { untilAborted } from '../base/abort.js';
 import { rejectOnThrow } from '../base/promises.js';
 import { MAX_TIMER_MS } from '../base/timers.js';
 import type { NamespaceStats } from '../loading/counters.js';
 import type { ClearOptions, Key } from '../protocol/apiTypes.js';
-import { signalOf } from '../protocol/arguments.js';
 import { codecOf } from '../protocol/codec.js';
 import { InvalidArgumentError } from '../protocol/errors.js';
-import { readReceivers } from '../protocol/pubsub.js';
 import { clearRequest, pingRequest } from '../protocol/requestBuilders.js';
 import { readOk } from '../protocol/results.js';
 import type { SerializerOption } from '../protocol/serializer.js';
 import type { TypedValue } from '../protocol/typedValue.js';
-import { FLAG_PATTERN } from '../protocol/wire.js';
 import { AT_MOST_ONCE, IDEMPOTENT } from './calls/call.js';
 import type { ReadYourWritesSession } from './calls/readYourWrites.js';
 import type { CommandArgument, CommandOptions } from './calls/redisCall.js';
 import type { CommandReply } from './calls/redisReply.js';
 import { DELAY_CLOSE } from './delayClose.js';
 import { Keyspace } from './keyspace.js';
-import { acquireLock, type Lock, type LockOptions } from './lock.js';
-import { type CallOptions, type ClientOptions, timeoutOf } from './options.js';
-import {
-  type MessageListener,
-  type PublishOptions,
-  publishRequest,
-  type SubscribeOptions,
-  type Subscription,
-} from './pubSub.js';
+import type { CallOptions, ClientOptions } from './options.js';
 import type { Runtime } from './runtime.js';
 import { Shared } from './shared.js';
 import { StrongClient, type SubmitCall } from './strong.js';
-import { traced } from './telemetry/tracing.js';
 import { View } from './view.js';
 import { Watcher, type WatchOptions } from './watch/watcher.js';
 
@@ -104,19 +85,6 @@ export class Client<V = unknown> extends Keyspace<V> {
   }
 
   /**
-   * Acquires the lock `name`, which is a key of the strong keyspace, and renews its lease until it
-   * is released. Waiters get it in order of arrival. After `wait` it rejects with
-   * `LockTimeoutError`, or with the last error if the cluster was unavailable.
-   */
-  lock(name: Key, options?: LockOptions): Promise<Lock> {
-    const { tracer, lockDeps } = this.#shared;
-    const contact = {};
-    return traced(tracer, 'lock', { key: name, contact }, () =>
-      acquireLock(lockDeps, name, options, contact),
-    );
-  }
-
-  /**
    * Runs a Redis command on keys, such as `call('HSET', 'user:7', 'name', 'Ada')`, and resolves to
    * its reply. Options may follow the last argument. The serializer does not apply. Rejects with
    * `CommandError` for an error reply. A command that may have run is never sent again. A blocking
@@ -127,63 +95,6 @@ export class Client<V = unknown> extends Keyspace<V> {
     ...rest: CommandArgument[] | [...CommandArgument[], CommandOptions]
   ): Promise<T> {
     return this.#view.commands.call(name, rest) as Promise<T>;
-  }
-
-  /**
-   * Sends a message to the current subscribers of `channel` on all nodes, at most once and in the
-   * order of this client's calls. Resolves to the number of subscriptions that it was sent to. It
-   * may overtake this client's pending writes, so await a write before announcing it.
-   */
-  publish(channel: string, message: V, options?: PublishOptions): Promise<number> {
-    return rejectOnThrow(() => this.#publish(channel, message, options));
-  }
-
-  #publish(channel: string, message: V, options: PublishOptions | undefined): Promise<number> {
-    const request = publishRequest(channel, this.#view.codec.encode(message), options);
-    const { context, tracer } = this.#shared;
-    const signal = signalOf(options);
-    const pubSub = this.#shared.pubSub();
-    const contact = tracer?.tracesCalls ? {} : undefined;
-    const sent = pubSub.submit(request, readReceivers, timeoutOf(context, options), contact);
-    const result = untilAborted(sent, signal);
-    return tracer && contact ? tracer.call(request, result, contact) : result;
-  }
-
-  /**
-   * Calls `listener` with each message of `channel` that is published after the promise resolves.
-   * The client subscribes again after a reconnect or failover; messages in between are lost. A
-   * subscription keeps the process alive. Rejects with `NoSpaceError` at the node's limit.
-   */
-  subscribe<T extends V = V>(
-    channel: string,
-    listener: MessageListener<T>,
-    options?: SubscribeOptions,
-  ): Promise<Subscription> {
-    return this.#subscribe(0, channel, listener, options);
-  }
-
-  /**
-   * Like `subscribe`, for the channels that match a glob pattern (`*`, `?`, `[a-z]`) and that the
-   * client's roles may read.
-   */
-  psubscribe<T extends V = V>(
-    pattern: string,
-    listener: MessageListener<T>,
-    options?: SubscribeOptions,
-  ): Promise<Subscription> {
-    return this.#subscribe(FLAG_PATTERN, pattern, listener, options);
-  }
-
-  #subscribe(
-    flags: number,
-    key: string,
-    listener: MessageListener<never>,
-    options: SubscribeOptions | undefined,
-  ): Promise<Subscription> {
-    return rejectOnThrow(() => {
-      const target = { flags, key, timeoutMs: timeoutOf(this.#shared.context, options) };
-      return this.#shared.pubSub().subscribe(target, this.#view.codec.decode, listener, options);
-    });
   }
 
   /** Reports the writes and deletes of the keys that start with `prefix`, on all nodes. */

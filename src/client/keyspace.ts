@@ -1,4 +1,5 @@
-/** The calls on keys, which a client and its namespaces have alike. */
+/** The calls on keys, locks and channels, which a client and its namespaces have alike. */
+import { untilAborted } from '../base/abort.js';
 import { flattenPages } from '../base/flattenPages.js';
 import { rejectOnThrow } from '../base/promises.js';
 import type { NamespaceStats } from '../loading/counters.js';
@@ -24,9 +25,11 @@ import type {
   TouchOptions,
   Ttl,
 } from '../protocol/apiTypes.js';
+import { signalOf } from '../protocol/arguments.js';
 import { copyBytes } from '../protocol/bytes.js';
 import type { Codec } from '../protocol/codec.js';
 import { BadRequestError } from '../protocol/errors.js';
+import { readReceivers } from '../protocol/pubsub.js';
 import type { Request } from '../protocol/request.js';
 import {
   checkCallOptions,
@@ -44,7 +47,7 @@ import { readApplied, readBigCounter, readCounter, readOk } from '../protocol/re
 import type { Serializer } from '../protocol/serializer.js';
 import type { TagSnapshot } from '../protocol/taggedEntry.js';
 import { readText } from '../protocol/text.js';
-import { FLAG_WITH_LEASES } from '../protocol/wire.js';
+import { FLAG_PATTERN, FLAG_WITH_LEASES } from '../protocol/wire.js';
 import { type GetOptions, hasTags, type TagOptions } from './caching/tags.js';
 import type { Batch } from './calls/batchCall.js';
 import { delBatch, GetBatch, setBatch } from './calls/batches.js';
@@ -57,8 +60,16 @@ import type { CollectionOptions } from './collections/runner.js';
 import { Sets } from './collections/sets.js';
 import { SortedSets } from './collections/sortedSets.js';
 import { type KeyScanOptions, scanPages } from './keyScan.js';
+import { acquireLock, type Lock, type LockOptions } from './lock.js';
 import type { NearCacheStats } from './nearCache/nearCache.js';
-import type { CallOptions } from './options.js';
+import { type CallOptions, timeoutOf } from './options.js';
+import {
+  type MessageListener,
+  type PublishOptions,
+  publishRequest,
+  type SubscribeOptions,
+  type Subscription,
+} from './pubSub.js';
 import { type RateLimitOptions, type RateLimitResult, rateLimit } from './rateLimit.js';
 import { traced } from './telemetry/tracing.js';
 import type { NamespaceOptions, View } from './view.js';
@@ -115,7 +126,10 @@ export abstract class Keyspace<V = unknown, K extends NamespaceKey = Key, In = V
     return new Namespace(this.#view.namespace(name, options));
   }
 
-  /** The counts so far. Namespaces with one name share theirs, and the client's exclude them. */
+  /**
+   * The counts so far. Namespaces with one name share theirs, and the client's exclude them. Beyond
+   * 1000 names, further ones share those of their first part, such as `user:*`.
+   */
   get stats(): NamespaceStats {
     return { ...this.#view.scope.counters };
   }
@@ -140,7 +154,7 @@ export abstract class Keyspace<V = unknown, K extends NamespaceKey = Key, In = V
       );
       if (hit !== undefined) return scope.counters.countRead(hit);
     }
-    if (hasTags(options)) return reads.getTagged(key, options);
+    if (hasTags(options)) return reads.getTagged(key, this.#view.tenant.options(options));
     try {
       const request = getRequest(key, false, options);
       const policy = this.#submitter.policy(options, true);
@@ -152,7 +166,11 @@ export abstract class Keyspace<V = unknown, K extends NamespaceKey = Key, In = V
 
   /** Resolves to `{ value, version, ttlMs }`, or undefined on a miss. */
   getWithMeta<T extends V = V>(key: K, options?: GetOptions): Promise<Meta<T> | undefined> {
-    if (hasTags(options)) return this.#view.reads.getTaggedWithMeta(this.#view.key(key), options);
+    if (hasTags(options))
+      return this.#view.reads.getTaggedWithMeta(
+        this.#view.key(key),
+        this.#view.tenant.options(options),
+      );
     const read = this.#view.reads.metaReader<T>(options);
     return this.#submitter.call(
       () => getRequest(this.#view.key(key), true, options),
@@ -197,7 +215,13 @@ export abstract class Keyspace<V = unknown, K extends NamespaceKey = Key, In = V
     const view = this.#view;
     const subject = { key: view.key(key), database: view.scope.database };
     return traced(view.shared.tracer, 'getOrSet', subject, (message) =>
-      view.readThrough.read(subject.key, load, this.#codec, view.withTtl(options), message),
+      view.readThrough.read(
+        subject.key,
+        view.tenant.loader(load),
+        this.#codec,
+        view.loadOptions(options),
+        message,
+      ),
     ) as Promise<ReadBack<Own, T>>;
   }
 
@@ -213,7 +237,13 @@ export abstract class Keyspace<V = unknown, K extends NamespaceKey = Key, In = V
   ): Promise<(ReadBack<Own, T> | undefined)[]> {
     const view = this.#view;
     return traced(view.shared.tracer, 'getOrSetMany', { database: view.scope.database }, () =>
-      view.readThrough.readMany(keys, view.key, loadMissing, this.#codec, view.withTtl(options)),
+      view.readThrough.readMany(
+        keys,
+        view.key,
+        view.tenant.batchLoader(loadMissing),
+        this.#codec,
+        view.loadOptions(options),
+      ),
     ) as Promise<(ReadBack<Own, T> | undefined)[]>;
   }
 
@@ -251,7 +281,7 @@ export abstract class Keyspace<V = unknown, K extends NamespaceKey = Key, In = V
     options: SetOptions & CallOptions,
     send: (options: CallOptions, tokens: TagSnapshot) => Promise<T>,
   ): Promise<T> {
-    const tokens = this.#view.tags.tokensForWrite(tags, options);
+    const tokens = this.#view.tags.tokensForWrite(this.#view.tenant.tags(tags), options);
     if (tokens instanceof Promise) return this.#submitter.holdWrite(keys, tokens, options, send);
     return send(options, tokens);
   }
@@ -267,16 +297,16 @@ export abstract class Keyspace<V = unknown, K extends NamespaceKey = Key, In = V
     return this.#write(build, this.#codec.readSetWithMeta<T>, options);
   }
 
-  /** Turns all entries of the database that have any of `tags` into misses, in any namespace. */
+  /** Turns all entries of the database that have any of `tags` into misses. A tenant has its own. */
   invalidateTags(tags: readonly string[], options?: CallOptions): Promise<void> {
     // A pending load may have read one of the tags, so later callers must not join it.
     this.#view.shared.flights.invalidate(undefined);
-    return this.#view.tags.invalidate(tags, options);
+    return this.#view.tags.invalidate(this.#view.tenant.tags(tags), options);
   }
 
   /** Call it before computing a value, and pass the result to `set` as `tags`. */
   snapshotTags(tags: readonly string[], options?: CallOptions): Promise<TagSnapshot> {
-    return this.#view.tags.snapshot(tags, options);
+    return this.#view.tags.snapshot(this.#view.tenant.tags(tags), options);
   }
 
   /** Deletes a key. Resolves to false if it was absent or `ifVersion` did not match. */
@@ -443,6 +473,78 @@ export abstract class Keyspace<V = unknown, K extends NamespaceKey = Key, In = V
   /** Like `scan`, but yields keys as bytes. */
   scanBytes(options?: KeyScanOptions): AsyncGenerator<Uint8Array, void, undefined> {
     return flattenPages(scanPages(this.#view, options, copyBytes));
+  }
+
+  /**
+   * Acquires the lock `name`, which is a key of the strong keyspace, and renews its lease until it
+   * is released. Waiters get it in order of arrival. After `wait` it rejects with
+   * `LockTimeoutError`, or with the last error if the cluster was unavailable.
+   */
+  lock(name: Key, options?: LockOptions): Promise<Lock> {
+    const { tracer, lockDeps } = this.#view.shared;
+    const contact = {};
+    const key = this.#view.tenant.lock(name);
+    return traced(tracer, 'lock', { key, contact }, () =>
+      acquireLock(lockDeps, key, options, contact),
+    );
+  }
+
+  /**
+   * Sends a message to the current subscribers of `channel` on all nodes, at most once and in the
+   * order of this client's calls. Resolves to the number of subscriptions that it was sent to. It
+   * may overtake this client's pending writes, so await a write before announcing it.
+   */
+  publish(channel: string, message: In, options?: PublishOptions): Promise<number> {
+    return rejectOnThrow(() => this.#publish(this.#view.tenant.name(channel), message, options));
+  }
+
+  #publish(channel: string, message: In, options: PublishOptions | undefined): Promise<number> {
+    const request = publishRequest(channel, this.#codec.encode(message), options);
+    const { context, tracer } = this.#view.shared;
+    const signal = signalOf(options);
+    const pubSub = this.#view.shared.pubSub();
+    const contact = tracer?.tracesCalls ? {} : undefined;
+    const sent = pubSub.submit(request, readReceivers, timeoutOf(context, options), contact);
+    const result = untilAborted(sent, signal);
+    return tracer && contact ? tracer.call(request, result, contact) : result;
+  }
+
+  /**
+   * Calls `listener` with each message of `channel` that is published after the promise resolves.
+   * The client subscribes again after a reconnect or failover; messages in between are lost. A
+   * subscription keeps the process alive. Rejects with `NoSpaceError` at the node's limit.
+   */
+  subscribe<T extends V = V>(
+    channel: string,
+    listener: MessageListener<T>,
+    options?: SubscribeOptions,
+  ): Promise<Subscription> {
+    return this.#subscribe(0, this.#view.tenant.name(channel), listener, options);
+  }
+
+  /**
+   * Like `subscribe`, for the channels that match a glob pattern (`*`, `?`, `[a-z]`) and that the
+   * client's roles may read.
+   */
+  psubscribe<T extends V = V>(
+    pattern: string,
+    listener: MessageListener<T>,
+    options?: SubscribeOptions,
+  ): Promise<Subscription> {
+    return this.#subscribe(FLAG_PATTERN, this.#view.tenant.pattern(pattern), listener, options);
+  }
+
+  #subscribe(
+    flags: number,
+    key: string,
+    listener: MessageListener<never>,
+    options: SubscribeOptions | undefined,
+  ): Promise<Subscription> {
+    return rejectOnThrow(() => {
+      const target = { flags, key, timeoutMs: timeoutOf(this.#view.shared.context, options) };
+      const own = this.#view.tenant.listener(listener);
+      return this.#view.shared.pubSub().subscribe(target, this.#codec.decode, own, options);
+    });
   }
 
   /** Like `Submitter.call`, but also invalidates pending `getOrSet` loads of the affected keys. */

@@ -1,11 +1,13 @@
 /** The connections and caches that a client shares with all of its views. */
 import { ignore } from '../base/ignore.js';
+import { cached } from '../base/memoize.js';
 import { SharedTimers } from '../base/sharedTimers.js';
 import { SlotTable } from '../base/slotTable.js';
 import { BatchScope } from '../loading/batchScope.js';
 import { Counters } from '../loading/counters.js';
 import { Flights } from '../loading/flights.js';
 import { ClosedError } from '../protocol/errors.js';
+import { boundedName } from './boundedName.js';
 import type { PendingSnapshots } from './caching/tags.js';
 import { HeldWrites } from './calls/heldWrites.js';
 import { sessionOf } from './calls/readYourWrites.js';
@@ -22,6 +24,8 @@ import { ChangeStreams } from './watch/changeStreams.js';
 
 /** How long `close` waits, beyond its `drainMs`, for the leases of unfinished loads to go back. */
 const RELEASE_MS = 250;
+/** Each name takes memory until the client is closed, and is a label's value in the metrics. */
+const MAX_COUNTED_NAMES = 1000;
 
 export class Shared {
   readonly context: ClientContext;
@@ -64,9 +68,8 @@ export class Shared {
   }
 
   countersOf(name: string): Counters {
-    const counters = this.counters.get(name) ?? new Counters();
-    this.counters.set(name, counters);
-    return counters;
+    const counted = boundedName(name, this.counters, MAX_COUNTED_NAMES, '*');
+    return cached(this.counters, counted, () => new Counters());
   }
 
   /** Connects on first use. */

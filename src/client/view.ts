@@ -6,6 +6,7 @@
 
 import { DATABASE_RULE, isDatabase } from '../base/databases.js';
 import { rejectOnThrow } from '../base/promises.js';
+import type { GetOrSetOptions } from '../loading/options.js';
 import { ReadThrough } from '../loading/readThrough.js';
 import type { Expiry, Key, Ttl } from '../protocol/apiTypes.js';
 import {
@@ -14,7 +15,6 @@ import {
   type WriteExpiry,
   withDefaultTtl,
 } from '../protocol/arguments.js';
-import { isBytes } from '../protocol/bytes.js';
 import { type Codec, codecOf } from '../protocol/codec.js';
 import { isRead } from '../protocol/commands.js';
 import type { ConsistencyLevel } from '../protocol/consistencyLevel.js';
@@ -22,7 +22,7 @@ import { InvalidArgumentError } from '../protocol/errors.js';
 import { metaRequest, parseTtl } from '../protocol/requestBuilders.js';
 import { readApplied, readVersion } from '../protocol/results.js';
 import type { SerializerOption } from '../protocol/serializer.js';
-import { requireWellFormed, textBytes } from '../protocol/text.js';
+import { requireWellFormed } from '../protocol/text.js';
 import { Reads } from './caching/reads.js';
 import { type Send, Tags } from './caching/tags.js';
 import { changePolicy } from './calls/call.js';
@@ -30,13 +30,20 @@ import { type Scope, Submitter } from './calls/submitter.js';
 import { Commands } from './collections/commands.js';
 import { safeListener } from './events.js';
 import { KeyWaiters } from './keyWaiters.js';
+import { inheritDefaults, LOAD_DEFAULTS, type LoadDefaults, withDefaults } from './loadDefaults.js';
 import type { NearCache } from './nearCache/nearCache.js';
 import { type NearCacheOptions, resolveNearCacheOptions } from './nearCache/options.js';
 import { timeoutOf } from './options.js';
 import type { Shared } from './shared.js';
+import { prefixed, Tenant } from './tenant.js';
 
-/** Options of `namespace`. Each defaults to that of the client or namespace it is called on. */
-export interface NamespaceOptions<V = unknown> {
+/**
+ * Options of `namespace`. Each defaults to that of the client or namespace it is called on. Those
+ * of `getOrSet`, `tags` among them, are the defaults of `getOrSet` and `getOrSetMany` only.
+ */
+export interface NamespaceOptions<V = unknown> extends LoadDefaults {
+  /** Whether tags, locks and channels get its prefix too, also in the namespaces within it. */
+  readonly tenant?: boolean | undefined;
   /** The TTL of every write that sets no expiry itself. */
   readonly ttl?: Ttl | undefined;
   /** The database of its keys and tags, 0 to 15. */
@@ -53,21 +60,28 @@ interface ViewSettings extends Omit<Scope, 'counters'> {
   readonly codec: Codec;
   /** Undefined if writes do not expire by default. */
   readonly ttlMs: number | undefined;
+  readonly tenant: Tenant;
+  readonly loadDefaults: LoadDefaults | undefined;
 }
 
-const OPTIONS = optionNames<NamespaceOptions>({
-  ttl: true,
-  database: true,
-  level: true,
-  serializer: true,
-  nearCache: true,
-});
+const OPTIONS = optionNames<Omit<NamespaceOptions, keyof LoadDefaults>>(
+  {
+    tenant: true,
+    ttl: true,
+    database: true,
+    level: true,
+    serializer: true,
+    nearCache: true,
+  },
+  LOAD_DEFAULTS,
+);
 const SEPARATOR = ':';
 
 export class View {
   readonly shared: Shared;
   readonly name: string;
   readonly prefix: string;
+  readonly tenant: Tenant;
   readonly codec: Codec;
   /** The default TTL in milliseconds. */
   readonly ttl: number | undefined;
@@ -78,6 +92,7 @@ export class View {
   readonly commands: Commands;
   readonly #settings: ViewSettings;
   readonly #defaultExpiry: Expiry;
+  readonly #defaultLoadOptions: GetOrSetOptions | undefined;
   #readThrough: ReadThrough | undefined;
 
   constructor(shared: Shared, settings: ViewSettings) {
@@ -86,9 +101,14 @@ export class View {
     this.shared = shared;
     this.name = name;
     this.prefix = name === '' ? '' : name + SEPARATOR;
+    this.tenant = settings.tenant;
     this.codec = settings.codec;
     this.ttl = settings.ttlMs;
     this.#defaultExpiry = { ttl: this.ttl };
+    const { loadDefaults } = settings;
+    this.#defaultLoadOptions = loadDefaults
+      ? withDefaults(this.#defaultExpiry, loadDefaults)
+      : this.withTtl(undefined);
     this.scope = { database, level, near, counters: shared.countersOf(name) };
     const submitter = new Submitter(shared, this.scope);
     this.submitter = submitter;
@@ -105,7 +125,8 @@ export class View {
   static of(shared: Shared, codec: Codec): View {
     const { database, level, nearCache } = shared.context;
     const near = nearCache && shared.nearCaches.open(database, nearCache);
-    return new View(shared, { name: '', codec, ttlMs: undefined, database, level, near });
+    const own = { ttlMs: undefined, tenant: new Tenant(''), loadDefaults: undefined };
+    return new View(shared, { name: '', codec, database, level, near, ...own });
   }
 
   withCodec(codec: Codec): View {
@@ -127,8 +148,21 @@ export class View {
     const name = this.prefix + ownName;
     const ttlMs = ttl === undefined ? parent.ttlMs : parseTtl(ttl);
     const codec = serializer === undefined ? parent.codec : codecOf(serializer);
+    if (typeof (options.tenant ?? false) !== 'boolean')
+      throw new InvalidArgumentError('tenant must be true or false');
+    const tenant = options.tenant ? new Tenant(name + SEPARATOR) : parent.tenant;
+    const loadDefaults = inheritDefaults(parent.loadDefaults, tenant.options(options));
     const near = this.#nearCacheOf(name + SEPARATOR, database, options.nearCache);
-    return new View(this.shared, { name, codec, ttlMs, database, level, near });
+    return new View(this.shared, {
+      name,
+      codec,
+      database,
+      level,
+      near,
+      ttlMs,
+      tenant,
+      loadDefaults,
+    });
   }
 
   #nearCacheOf(
@@ -143,22 +177,17 @@ export class View {
     return this.shared.nearCaches.open(database, { ...settings, prefix: prefix + settings.prefix });
   }
 
-  /**
-   * The key in the cache for a name. An invalid name is returned as it is, for the request builders
-   * to refuse, so that `undefined` never becomes `product:undefined`.
-   */
-  readonly key = (name: Key | number | bigint): Key => {
-    const { prefix } = this;
-    if (prefix === '') return name as Key;
-    if (typeof name === 'string') return name === '' ? name : prefix + name;
-    if (typeof name === 'bigint' || Number.isSafeInteger(name)) return prefix + name;
-    if (!isBytes(name) || name.length === 0) return name as Key;
-    const start = textBytes(prefix);
-    const key = new Uint8Array(start.length + name.length);
-    key.set(start);
-    key.set(name, start.length);
-    return key;
-  };
+  /** The key in the cache for a name. An invalid name is left for the request builders to refuse. */
+  readonly key = (name: Key | number | bigint): Key => prefixed(this.prefix, name);
+
+  /** The options of a `getOrSet`, with the defaults and with the whole names of the tags. */
+  loadOptions(given: GetOrSetOptions | undefined): GetOrSetOptions | undefined {
+    if (given === undefined) return this.#defaultLoadOptions;
+    const defaults = this.#settings.loadDefaults;
+    const options = this.withTtl(this.tenant.options(given));
+    if (defaults === undefined || typeof options !== 'object' || options === null) return options;
+    return withDefaults(options, defaults);
+  }
 
   /** Adds the default TTL to the options of a write, unless they decide its expiry. */
   withTtl<O extends WriteExpiry>(options: O | undefined): O | undefined {

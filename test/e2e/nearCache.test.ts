@@ -97,6 +97,25 @@ describe('a near cache', () => {
     }
   });
 
+  it.each(['user:', 'user'])('serves each of 300 namespaces, named %s1 and so on', async (name) => {
+    const client = open({ nearCache: undefined });
+    const nearCache = { maxItems: 1 };
+    const all = Array.from({ length: 300 }, (_, n) => client.namespace(name + n, { nearCache }));
+    const read = () => Promise.all(all.map((it) => it.get('cart')));
+    for (const [writer, value] of [
+      [client, 'old'],
+      [other, 'new'],
+    ] as const) {
+      await writer.setMany(all.map((it) => [`${it.name}:cart`, value]));
+      await vi.waitFor(async () => {
+        const before = all.map((it) => it.nearCache?.hits);
+        expect(new Set(await read())).toEqual(new Set([value]));
+        expect(all.filter((it, n) => it.nearCache?.hits === before[n])).toHaveLength(0);
+      }, LIMIT);
+    }
+    await client.watch('room is left').ready;
+  });
+
   it('of a namespace sees the writes of its own database, through any view', async () => {
     const client = open({ nearCache: undefined });
     const items = client.namespace('item', { database: 4, nearCache: true });

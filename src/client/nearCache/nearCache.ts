@@ -15,7 +15,6 @@
 import type { Clock } from '../../base/clock.js';
 import { ignore } from '../../base/ignore.js';
 import type { Key } from '../../protocol/apiTypes.js';
-import { CHANGE_CLEAR } from '../../protocol/changes.js';
 import type { Codec } from '../../protocol/codec.js';
 import { isLevelOne } from '../../protocol/consistencyLevel.js';
 import type { OrlopError } from '../../protocol/errors.js';
@@ -30,10 +29,10 @@ import { SingleCall } from '../calls/singleCall.js';
 import type { CallOptions } from '../options.js';
 import type { Router } from '../routing/router.js';
 import type { ChangeStreams } from '../watch/changeStreams.js';
-import type { NodeChangeStream } from '../watch/nodeChangeStream.js';
 import { Entry } from './entry.js';
 import { EntryMap } from './entryMap.js';
 import type { NearCacheSettings } from './options.js';
+import type { WatchedPrefix, Watches } from './watches.js';
 
 /** The current state of a near cache, available as `client.nearCache`. */
 export interface NearCacheStats {
@@ -49,14 +48,8 @@ export interface NearCacheStats {
   readonly watchError: unknown;
 }
 
-interface Watch {
-  isReady: boolean;
-  refusal?: { readonly error: unknown; readonly retryAtMs: number };
-}
-
 /** Entries are served while their node's changes are known up to at most this long ago. */
 const MAX_LAG_MS = 2000;
-const WATCH_RETRY_MS = 10_000;
 /** A larger `getMany` bypasses the near cache: a call per key could fill the call queue. */
 const MAX_BATCH_KEYS = 1000;
 
@@ -79,8 +72,9 @@ export class NearCache {
   readonly #entries: EntryMap;
   /** The read that may store each key. */
   readonly #placeholders = new Map<string, SingleCall<unknown>>();
-  /** By the prefix that is watched. */
-  readonly #watches = new WeakMap<NodeChangeStream, Map<string, Watch>>();
+  readonly #watches: Watches;
+  #ownKeys: WatchedPrefix | undefined;
+  #tagKeys: WatchedPrefix | undefined;
   readonly #countTimeJumps: (() => number) | undefined;
   #timeJumps = 0;
   #hits = 0;
@@ -91,6 +85,7 @@ export class NearCache {
     database: number,
     router: Router,
     changes: ChangeStreams,
+    watches: Watches,
   ) {
     this.settings = settings;
     this.database = database;
@@ -98,6 +93,7 @@ export class NearCache {
     this.#countTimeJumps = router.context.countTimeJumps;
     this.#router = router;
     this.#changes = changes;
+    this.#watches = watches;
     this.#entries = new EntryMap(settings.maxItems, settings.maxBytes);
     const live = (get: () => unknown): PropertyDescriptor => ({ get, enumerable: true });
     this.stats = Object.defineProperties({} as NearCacheStats, {
@@ -110,10 +106,9 @@ export class NearCache {
   }
 
   #watchError(): unknown {
-    const watches = [...this.#changes.streams.values()].flatMap((stream) => [
-      ...(this.#watches.get(stream)?.values() ?? []),
-    ]);
-    return watches.find((watch) => watch.refusal !== undefined)?.refusal?.error;
+    return [...this.#changes.streams.values()]
+      .map((stream) => this.#ownKeys?.errorOn(stream) ?? this.#tagKeys?.errorOn(stream))
+      .find((error) => error !== undefined);
   }
 
   /** The fast path of a `get` without options: the value of an untagged entry, if it has one. */
@@ -197,8 +192,7 @@ export class NearCache {
     const stream = this.#changes.streamOf(owner);
     if (owner === undefined || stream === undefined) return undefined;
     owner.connect();
-    const prefix = this.#covers(key) ? this.settings.prefix : TAG_KEY_PREFIX;
-    if (!this.#watch(stream, prefix, nowMs).isReady) return undefined;
+    if (!this.#watchedPrefixOf(key).isReadyOn(stream, nowMs)) return undefined;
     if (!canServe(stream, call.policy.level, nowMs) || !owner.up) return undefined;
     const release = (): boolean =>
       this.#placeholders.get(key) === call && this.#placeholders.delete(key);
@@ -211,29 +205,13 @@ export class NearCache {
     });
   }
 
-  #watch(stream: NodeChangeStream, prefix: string, nowMs: number): Watch {
-    const watches = this.#watches.get(stream) ?? new Map<string, Watch>();
-    const known = watches.get(prefix);
-    if (known !== undefined && nowMs < (known.refusal?.retryAtMs ?? Infinity)) return known;
-    const watch: Watch = { isReady: false };
-    this.#watches.set(stream, watches.set(prefix, watch));
-    stream.watch(
-      { prefix, database: this.database },
-      {
-        onReady: () => {
-          watch.isReady = true;
-        },
-        onChange: (change) =>
-          change.kind === CHANGE_CLEAR ? this.clear() : this.invalidate(change.text()),
-        onReset: () => this.clear(),
-        onError: (error) => {
-          if (watch.isReady) this.clear();
-          watch.isReady = false;
-          watch.refusal = { error, retryAtMs: this.#clock.monotonicMs() + WATCH_RETRY_MS };
-        },
-      },
-    );
-    return watch;
+  #watchedPrefixOf(key: string): WatchedPrefix {
+    if (this.#covers(key)) {
+      this.#ownKeys ??= this.#watches.covering(this.database, this.settings.prefix);
+      return this.#ownKeys;
+    }
+    this.#tagKeys ??= this.#watches.of(this.database, TAG_KEY_PREFIX);
+    return this.#tagKeys;
   }
 
   invalidate(key: string): void {

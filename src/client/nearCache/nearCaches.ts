@@ -7,31 +7,39 @@ import { keysOf } from '../calls/call.js';
 import type { SingleCall } from '../calls/singleCall.js';
 import type { Router } from '../routing/router.js';
 import type { ChangeStreams } from '../watch/changeStreams.js';
+import { CacheIndex } from './cacheIndex.js';
 import { NearCache, observed } from './nearCache.js';
 import type { NearCacheSettings } from './options.js';
+import { Watches } from './watches.js';
 
 export class NearCaches {
   readonly #router: Router;
   readonly #changes: ChangeStreams;
-  readonly #caches: NearCache[] = [];
+  readonly #watches: Watches;
+  /** By database. */
+  readonly #indexes: (CacheIndex | undefined)[] = [];
 
   constructor(router: Router, changes: ChangeStreams) {
     this.#router = router;
     this.#changes = changes;
+    this.#watches = new Watches({
+      clock: router.context.clock,
+      invalidate: (database, key) => this.#indexes[database]?.invalidate(key),
+    });
     changes.onUpdate(() => this.#clear());
     // The entries may be older than the writes that another client's token covers.
     if (router.session !== undefined) router.session.onMerge = () => this.#clear();
   }
 
   get isEmpty(): boolean {
-    return this.#caches.length === 0;
+    return this.#indexes.length === 0;
   }
 
   /** Views with one database and prefix share a cache. Throws if their limits differ. */
   open(database: number, settings: NearCacheSettings): NearCache {
-    const known = this.#caches.find(
-      (cache) => cache.database === database && cache.settings.prefix === settings.prefix,
-    );
+    this.#indexes[database] ??= new CacheIndex();
+    const index = this.#indexes[database];
+    const known = index.get(settings.prefix);
     if (known !== undefined) {
       if (JSON.stringify(known.settings) === JSON.stringify(settings)) return known;
       const message = `the prefix "${settings.prefix}" has a near cache with other options already`;
@@ -39,8 +47,8 @@ export class NearCaches {
     }
     // After a failover, a fill may come from a node that lacks an own write.
     this.#router.session?.activate();
-    const cache = new NearCache(settings, database, this.#router, this.#changes);
-    this.#caches.push(cache);
+    const cache = new NearCache(settings, database, this.#router, this.#changes, this.#watches);
+    index.add(cache);
     return cache;
   }
 
@@ -57,16 +65,14 @@ export class NearCaches {
     // The caller may reuse its buffers.
     const names = keys?.map((key) => (typeof key === 'string' ? key : readText(key)));
     const invalidate = (): void => {
-      for (const cache of this.#caches) {
-        if (names === undefined) cache.clear();
-        else if (cache.database === database) for (const name of names) cache.invalidate(name);
-      }
+      if (names === undefined) this.#clear();
+      else for (const name of names) this.#indexes[database]?.invalidate(name);
     };
     invalidate();
     return invalidate;
   }
 
   #clear(): void {
-    for (const cache of this.#caches) cache.clear();
+    for (const index of this.#indexes) index?.invalidate(undefined);
   }
 }
