@@ -7,6 +7,7 @@
  */
 import { withResolvers } from '../base/promises.js';
 import type { Key } from '../protocol/apiTypes.js';
+import { isBytes } from '../protocol/bytes.js';
 import { InvalidArgumentError } from '../protocol/errors.js';
 import { mapKeyOf } from '../protocol/mapKey.js';
 import type { BatchRun } from './batchScope.js';
@@ -52,7 +53,7 @@ interface Wanted<K> {
 }
 
 /** A database may return the id 7 for the key '7'. */
-const idOf = (key: unknown): string => (key instanceof Uint8Array ? mapKeyOf(key) : String(key));
+const idOf = (key: unknown): string => (isBytes(key) ? mapKeyOf(key) : String(key));
 
 /** An array is refused: a query leaves out the rows that it lacks, and has an order of its own. */
 function valuesById(values: unknown): Map<string, unknown> {

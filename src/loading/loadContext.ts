@@ -1,5 +1,5 @@
 /** A loader's argument: a signal, and the means to decide how its value is stored. */
-import type { Clock } from '../base/clock.js';
+import { type Clock, isDate } from '../base/clock.js';
 import type { Random } from '../base/random.js';
 import type { Expiry, Key, Ttl } from '../protocol/apiTypes.js';
 import type { Codec } from '../protocol/codec.js';
@@ -72,10 +72,10 @@ export class LoaderRun implements LoadContext {
 
   get setTtl(): EntryControls['setTtl'] {
     return (ttl) => {
-      const duration = ttl instanceof Date ? ttl.getTime() - this.#clock.nowMs() : ttl;
+      const duration = isDate(ttl) ? ttl.getTime() - this.#clock.nowMs() : ttl;
       if (typeof duration === 'number' && duration <= 0) this.isSkipped = true;
       else this.#ttlMs = parseTtl(duration) ?? Number.POSITIVE_INFINITY;
-      this.#dateMs = ttl instanceof Date ? ttl.getTime() : undefined;
+      this.#dateMs = isDate(ttl) ? ttl.getTime() : undefined;
     };
   }
 
