@@ -69,6 +69,15 @@ function describe(
   return `geometric mean ${mean} of ${ratios.length} rows\n    worst: ${worst.join('; ')}`;
 }
 
+/** The application's CPU time for the row `name`, divided by that for the row `base`. */
+function costOver(results: readonly Result[], name: string, base: string): string | undefined {
+  const [cost = Number.NaN, baseCost = Number.NaN] = [name, base].map((row) => {
+    const result = results.find(({ feature }) => feature.name === row);
+    return result && oursOf(result)?.applicationUs;
+  });
+  return Number.isFinite(cost / baseCost) ? ratioText(cost / baseCost) : undefined;
+}
+
 /** Each ratio is Orlop's cost divided by that of the cheapest of its rivals. */
 export function summaryOf(results: readonly Result[]): string {
   const of = (...setups: SetupName[]) => results.filter(({ setup }) => setups.includes(setup));
@@ -90,6 +99,12 @@ export function summaryOf(results: readonly Result[]): string {
     ['time of one caller without strong keys, one node', describe(plain(one), 'aloneUs', REDIS)],
     ['application CPU to BentoCache, one node', describe(one, 'applicationUs', ['BentoCache'])],
     ['the same, three nodes', describe(three, 'applicationUs', ['BentoCache'])],
+    ['getOrSet hit to get, one node', costOver(one, 'getOrSet, hit', 'get, small object')],
+    ['getOrSet hit to get, three nodes', costOver(three, 'getOrSet, hit', 'get, small object')],
+    [
+      'getOrSet hit to get, in process',
+      costOver(of('process'), 'embedded getOrSet: hit', 'embedded get: small object'),
+    ],
     ['time of one caller to etcd', describe(durable, 'aloneUs', ['etcd'])],
     [
       'time per call of 64 callers to etcd',

@@ -71,7 +71,7 @@ import {
   type Subscription,
 } from './pubSub.js';
 import { type RateLimitOptions, type RateLimitResult, rateLimit } from './rateLimit.js';
-import { traced } from './telemetry/tracing.js';
+import { type TraceMessage, type Tracer, traced } from './telemetry/tracing.js';
 import type { NamespaceOptions, View } from './view.js';
 
 /** A key within a namespace. An integer stands for its digits. */
@@ -204,8 +204,8 @@ export abstract class Keyspace<V = unknown, K extends NamespaceKey = Key, In = V
    * One caller among all clients runs its loader, and the others get that value. A write or delete
    * of the key meanwhile keeps it from being stored. If the cache fails, the value is still loaded.
    * The result is the value as it is stored, also on a miss: the result of `toJSON`, if it has one.
-   * Rejects if `load` fails or exceeds `hardTimeout`, its result is a value that `set` refuses, the
-   * stored value is unreadable, or a node refuses the call, as with `ForbiddenError`.
+   * Rejects at the `hardTimeout`, if `load` fails or its result is a value that `set` refuses, or
+   * if a node refuses the call, as with `ForbiddenError`. A value that cannot be decoded is a miss.
    */
   getOrSet<T extends In | undefined, Own = OwnType<V, In>>(
     key: K,
@@ -213,16 +213,22 @@ export abstract class Keyspace<V = unknown, K extends NamespaceKey = Key, In = V
     options?: GetOrSetOptions,
   ): Promise<ReadBack<Own, T>> {
     const view = this.#view;
-    const subject = { key: view.key(key), database: view.scope.database };
-    return traced(view.shared.tracer, 'getOrSet', subject, (message) =>
-      view.readThrough.read(
-        subject.key,
-        view.tenant.loader(load),
-        this.#codec,
-        view.loadOptions(options),
-        message,
-      ),
-    ) as Promise<ReadBack<Own, T>>;
+    const { tracer } = view.shared;
+    const result = tracer?.tracesGetOrSet
+      ? this.#traceGetOrSet(tracer, view.key(key), load, options)
+      : this.#getOrSet(view.key(key), load, options);
+    return result as Promise<ReadBack<Own, T>>;
+  }
+
+  #traceGetOrSet(tracer: Tracer, key: Key, load: Loader, options: GetOrSetOptions | undefined) {
+    const subject = { key, database: this.#view.scope.database };
+    return tracer.trace('getOrSet', subject, (it) => this.#getOrSet(key, load, options, it));
+  }
+
+  #getOrSet(key: Key, load: Loader, given: GetOrSetOptions | undefined, message?: TraceMessage) {
+    const view = this.#view;
+    const options = view.loadOptions(given);
+    return view.readThrough.read(key, view.tenant.loader(load), this.#codec, options, message);
   }
 
   /**

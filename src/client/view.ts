@@ -238,7 +238,7 @@ export class View {
   #createReadThrough(): ReadThrough {
     const { submitter } = this;
     const { context, timers, tracer, control, changes, flights } = this.shared;
-    const { nearCaches, router } = this.shared;
+    const { nearCaches, router, held } = this.shared;
     const { database, level, near, counters } = this.scope;
     const submit: Send = (request, read, options) => submitter.failFast(request, read, options);
     const emit = safeListener(context.onEvent);
@@ -261,6 +261,12 @@ export class View {
       },
       // A lease is a write, which empties near caches and holds back the reads of a session.
       mayLeaseEarly: () => nearCaches.isEmpty && router.session?.isActive !== true,
+      nearHit:
+        near &&
+        ((key, codec, { call, tags, staleMs }) =>
+          call.nearCache === false || tags.length > 0 || !held.isEmpty
+            ? undefined
+            : near.hit(key, codec, submitter.policy(call, true).level, staleMs)),
       onStoreFailed: (key, error) => emit({ type: 'storeFailed', key, error }),
       watchKey: (key, wake) => changes.watchKey(key, wake, database),
     });

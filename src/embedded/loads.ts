@@ -135,7 +135,7 @@ export class Loads {
     const isStale = read.kind === 'entry' && policy.staleMs > 0;
     const resume = (started?: StartedLoad): Promise<unknown> => {
       const call = { key: own, codec, policy, loader, batchKey: undefined };
-      return untilAborted(this.#readThrough.resume(call, isStale ? read : ABSENT, started), signal);
+      return untilAborted(this.#readThrough.resume(call, started ? ABSENT : read, started), signal);
     };
     if (isStale || this.#readThrough.isLoading(own, codec, policy)) return resume();
     return this.#loadMissing(own, loader, policy, resume);
@@ -161,8 +161,9 @@ export class Loads {
       const run = new LoaderRun(clock, undefined);
       const value = loader(run);
       if (isThenable(value)) {
+        const result = resume({ version: lease?.version, run, value });
         isSettled = true;
-        return resume({ version: lease?.version, run, value });
+        return result;
       }
       const loaded = run.finish(value, codec);
       if (lease !== undefined && loaded !== undefined && !run.isSkipped) {

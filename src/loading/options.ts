@@ -120,3 +120,40 @@ export function loadPolicyOf(options: GetOrSetOptions, defaultTimeoutMs = 0): Lo
     jitter,
   };
 }
+
+/** Remembers the last policy, because checking the same options again would slow down each hit. */
+export class LastPolicy {
+  readonly #defaultTimeoutMs: number | undefined;
+  /** The name and then the value of each option that `#policy` was made from. */
+  #given: unknown[] = [];
+  #policy: LoadPolicy | undefined;
+
+  constructor(defaultTimeoutMs: number | undefined) {
+    this.#defaultTimeoutMs = defaultTimeoutMs;
+  }
+
+  /** Like `loadPolicyOf`. */
+  of(options: GetOrSetOptions): LoadPolicy {
+    const isLiteral = options?.constructor === Object;
+    if (isLiteral && this.#policy !== undefined && this.#matches(options)) return this.#policy;
+    const policy = loadPolicyOf(options, this.#defaultTimeoutMs);
+    if (!isLiteral) return policy;
+    this.#given = [];
+    for (const name in options)
+      if (name !== 'signal') this.#given.push(name, options[name as keyof GetOrSetOptions]);
+    this.#policy = policy;
+    return policy;
+  }
+
+  /** An array or a date never matches, because it may have been modified. */
+  #matches(options: GetOrSetOptions): boolean {
+    const given = this.#given;
+    let at = 0;
+    for (const name in options) {
+      if (name === 'signal') continue;
+      const value = options[name as keyof GetOrSetOptions];
+      if (given[at++] !== name || given[at++] !== value || typeof value === 'object') return false;
+    }
+    return at === given.length;
+  }
+}

@@ -4,6 +4,7 @@
  */
 
 import { untilAborted } from '../base/abort.js';
+import type { Clock } from '../base/clock.js';
 import { ignore } from '../base/ignore.js';
 import type { Key } from '../protocol/apiTypes.js';
 import { signalOf, toArray } from '../protocol/arguments.js';
@@ -11,6 +12,7 @@ import type { Codec } from '../protocol/codec.js';
 import { InvalidArgumentError } from '../protocol/errors.js';
 import { mapKeyOf } from '../protocol/mapKey.js';
 import { checkKey, getRequest } from '../protocol/requestBuilders.js';
+import type { ResponseReader } from '../protocol/responseReader.js';
 import { Caller } from './caller.js';
 import type { Found } from './counters.js';
 import { isRefusal, type LoadDeps, type TagStore } from './deps.js';
@@ -21,6 +23,7 @@ import {
   NoHit,
   noHitOf,
   OUTAGE,
+  type Reader,
   readableValue,
   readHit,
   staleForMs,
@@ -31,13 +34,17 @@ import type { Load, LoadCall, StartedLoad } from './load.js';
 import { type BatchKey, type BatchLoader, LoadBatch } from './loadBatch.js';
 import { type Loader, throwNoTags } from './loadContext.js';
 import { MissPredictor } from './missPredictor.js';
-import { type GetOrSetOptions, type LoadPolicy, loadPolicyOf } from './options.js';
+import { type GetOrSetOptions, LastPolicy, type LoadPolicy } from './options.js';
 
 export interface ReadThroughDeps extends Omit<LoadDeps, 'misses' | 'leases'> {
   /** The default time limit of a request. */
   readonly timeoutMs?: number | undefined;
   /** Whether a needless lease would cost only its request. Without it, none is sent early. */
   readonly mayLeaseEarly?: (() => boolean) | undefined;
+  /** The value, if a near cache has it and it is fresh. */
+  readonly nearHit?:
+    | ((key: Key, codec: Codec, policy: LoadPolicy) => Promise<unknown> | undefined)
+    | undefined;
   /** Views share loads if they have the same scope, which names what makes their reads differ. */
   readonly scope?: string | undefined;
 }
@@ -57,6 +64,9 @@ export const ownKey = (key: Key): Key =>
 /** The `getOrSet` and `getOrSetMany` of one view. Their promises reject; they never throw. */
 export class ReadThrough {
   readonly #deps: LoadDeps & ReadThroughDeps;
+  readonly #lastPolicy: LastPolicy;
+  /** The reader of the last call's response, which the next call can usually share. */
+  #lastReader: (Reader & { readonly read: (response: ResponseReader) => unknown }) | undefined;
   /** Whether the last entry had tags. A plain GET of the next would then be wasted, too. */
   #expectsTags = false;
   /** The loads of the last way of reading, which saves most calls the making of its name. */
@@ -65,11 +75,12 @@ export class ReadThrough {
   /** The writes of `deps` must not call `flights.invalidate`. */
   constructor(deps: ReadThroughDeps) {
     this.#deps = { ...deps, leases: deps.flights.leases, misses: new MissPredictor() };
+    this.#lastPolicy = new LastPolicy(deps.timeoutMs);
   }
 
   /** Validates the arguments of a call. Throws `InvalidArgumentError`. */
   policyOf(load: unknown, options = NO_OPTIONS): LoadPolicy {
-    const policy = loadPolicyOf(options, this.#deps.timeoutMs);
+    const policy = this.#lastPolicy.of(options);
     if (policy.tags.length > 0 && this.#deps.tags === undefined) throwNoTags();
     if (typeof load === 'function') return policy;
     throw new InvalidArgumentError('the loader must be a function');
@@ -86,6 +97,11 @@ export class ReadThrough {
     try {
       const policy = this.policyOf(load, options);
       const signal = signalOf(options);
+      const near = this.#deps.nearHit?.(key, codec, policy);
+      if (near !== undefined) {
+        this.#count('hit', trace);
+        return near;
+      }
       return untilAborted(this.#read(ownKey(key), load, codec, policy, undefined, trace), signal);
     } catch (error) {
       return Promise.reject(error);
@@ -136,9 +152,11 @@ export class ReadThrough {
     return this.#serve(whole, read, undefined, undefined, started);
   }
 
-  /** Whether a load of the missing `key` is in progress, which a call would join. */
+  /** Whether a load or a refresh of `key` is in progress. */
   isLoading(key: Key, codec: Codec, policy: LoadPolicy): boolean {
-    return this.#tablesOf(codec, policy).misses.has(mapKeyOf(key));
+    const { misses, refreshes } = this.#tablesOf(codec, policy);
+    const id = mapKeyOf(key);
+    return misses.has(id) || refreshes.has(id);
   }
 
   /** A miss goes on in a promise's callback, so its loader runs in the caller's async context. */
@@ -177,8 +195,12 @@ export class ReadThrough {
     const { tags, clock } = this.#deps;
     if (tags !== undefined && (this.#expectsTags || policy.tags.length > 0))
       return this.#lookUpTagged(tags, key, codec, policy);
-    const request = getRequest(key, true);
-    return this.#deps.submit(request, (it) => readHit(it, codec, policy, clock), policy.call);
+    let reader = this.#lastReader;
+    if (reader?.codec !== codec || reader.policy !== policy) {
+      reader = { codec, policy, read: hitReader(codec, policy, clock) };
+      this.#lastReader = reader;
+    }
+    return this.#deps.submit(getRequest(key, true), reader.read, policy.call);
   }
 
   async #lookUpTagged(tags: TagStore, key: Key, codec: Codec, policy: LoadPolicy) {
@@ -236,6 +258,9 @@ export class ReadThrough {
     return this.#last.tables;
   }
 }
+
+const hitReader = (codec: Codec, policy: LoadPolicy, clock: Clock) => (response: ResponseReader) =>
+  readHit(response, codec, policy, clock);
 
 function outageOf(error: unknown): NoHit | { readonly refusal: unknown } {
   return isRefusal(error) ? { refusal: error } : OUTAGE;

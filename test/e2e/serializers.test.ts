@@ -99,7 +99,7 @@ describe('a client with a serializer', () => {
     expect([await first, await joined, await users.has('load')]).toEqual([ada, ada, false]);
     await users.getOrSet('load', () => ada);
     expect(await users.getOrSet('load', () => bob)).toEqual(ada);
-    await expect(client.getOrSet('load', () => 1)).rejects.toMatchObject(MISMATCH);
+    expect([await client.getOrSet('load', () => 1), await client.get('load')]).toEqual([1, 1]);
   });
 });
 

@@ -126,8 +126,8 @@ it('shows what getOrSet found, and nests the spans of its loader', async () => {
   expect(childrenOf('getOrSet')).toEqual(expect.arrayContaining(['GET', 'LEASE', 'load']));
   expect(childrenOf('load')).toEqual(['query']);
   await read();
-  await client.set('page', 'old', { ttl: '30m' });
-  expect(await read()).toBe('old');
+  await client.touch('page', '30m');
+  expect(await read()).toBe('new');
   const results = named('getOrSet').map(({ attributes }) => attributes['orlop.cache.result']);
   expect(results).toEqual(['miss', 'miss', 'hit', 'stale']);
   // The second one ends the refresh in the background.

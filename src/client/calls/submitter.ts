@@ -71,19 +71,29 @@ export class Submitter {
    * the next master of the key. The request may then still run, and `read` with it.
    */
   failFast<T>(request: Request, read: ReadResult<T>, options: CallOptions): Promise<T> {
-    return rejectOnThrow(() => {
+    try {
       const { opcode, flags = 0 } = request;
       const policy = this.#failFastPolicy(options, isRead(opcode));
-      if (!isReadModifyWrite(opcode, flags)) return this.submit(request, read, options, policy);
-      const { promise, resolve, reject } = withResolvers<T>();
-      const onMasterLost = (): void =>
-        reject(new TimeoutError("the key's master does not respond", { outcome: 'unknown' }));
-      this.submit(request, read, options, changePolicy(policy, { onMasterLost })).then(
-        resolve,
-        reject,
-      );
-      return promise;
-    });
+      return isReadModifyWrite(opcode, flags)
+        ? this.#submitUntilMasterLost(request, read, options, policy)
+        : this.submit(request, read, options, policy);
+    } catch (error) {
+      return Promise.reject(error);
+    }
+  }
+
+  #submitUntilMasterLost<T>(
+    request: Request,
+    read: ReadResult<T>,
+    options: CallOptions,
+    policy: CallPolicy,
+  ): Promise<T> {
+    const { promise, resolve, reject } = withResolvers<T>();
+    const onMasterLost = (): void =>
+      reject(new TimeoutError("the key's master does not respond", { outcome: 'unknown' }));
+    const own = changePolicy(policy, { onMasterLost });
+    this.submit(request, read, options, own).then(resolve, reject);
+    return promise;
   }
 
   #failFastPolicy(options: CallOptions, readOnly: boolean): CallPolicy {

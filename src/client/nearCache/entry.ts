@@ -3,6 +3,7 @@
  * them. Plain objects and arrays are copied from a decoded template, which is faster than decoding.
  * Everything else is decoded for each caller.
  */
+import { stalePeriodOf } from '../../loading/entry.js';
 import { copyBytes } from '../../protocol/bytes.js';
 import type { Codec } from '../../protocol/codec.js';
 import type { Request } from '../../protocol/request.js';
@@ -71,6 +72,7 @@ export class Entry {
   /** Whether it was read since the last eviction pass. */
   referenced = false;
   readonly #expiresMs: number;
+  readonly #staleMs: number;
   readonly #bodyAt: number;
   #codec: Codec | undefined;
   #primitive: Promise<unknown> | undefined;
@@ -86,6 +88,7 @@ export class Entry {
     this.bytes = copyBytes(response.bytes, response.at, response.bodyEnd);
     this.encoding = response.encoding;
     this.stream = stream;
+    this.#staleMs = stalePeriodOf(response);
     this.#bodyAt = response.bodyAt - response.at;
     // The node's clock counts whole milliseconds, so up to one of the TTL has already passed.
     this.#expiresMs = requestedMs + (response.ttlMs() ?? Number.POSITIVE_INFINITY) - 1;
@@ -103,11 +106,25 @@ export class Entry {
   /** Resolves to a value that the caller may modify. Rejects if `codec` cannot decode it. */
   read(codec: Codec): Promise<unknown> {
     try {
-      if (codec !== this.#codec) this.#prepare(codec);
-      return this.#primitive ?? Promise.resolve(this.#copy ? this.#copy() : this.#decode(codec));
+      return this.#read(codec);
     } catch (error) {
       return Promise.reject(error);
     }
+  }
+
+  /** Undefined if it cannot be decoded, or may be stale for a call with the period `staleMs`. */
+  readFresh(codec: Codec, staleMs: number, nowMs: number): Promise<unknown> | undefined {
+    if (this.#expiresMs - nowMs < (this.#staleMs || staleMs)) return undefined;
+    try {
+      return this.#read(codec);
+    } catch {
+      return undefined;
+    }
+  }
+
+  #read(codec: Codec): Promise<unknown> {
+    if (codec !== this.#codec) this.#prepare(codec);
+    return this.#primitive ?? Promise.resolve(this.#copy ? this.#copy() : this.#decode(codec));
   }
 
   #decode(codec: Codec): unknown {

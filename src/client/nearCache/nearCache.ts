@@ -111,15 +111,21 @@ export class NearCache {
       .find((error) => error !== undefined);
   }
 
-  /** The fast path of a `get` without options: the value of an untagged entry, if it has one. */
-  hit<T>(key: Key, codec: Codec, level: number): Promise<T> | undefined {
+  /**
+   * The fast path of a `get` without options: the value of an untagged entry, if it has one.
+   * `getOrSet` passes its stale period, and gets only a value that is fresh and can be decoded.
+   */
+  hit<T>(key: Key, codec: Codec, level: number, staleMs?: number): Promise<T> | undefined {
     if (level > LEVEL_ONE) return undefined;
     const entry = this.#entries.get(key as string);
     if (entry === undefined || entry.encoding === TYPE_TAGGED) return undefined;
     // A timer would be cheaper than the clock, but does not fire while the event loop is busy.
-    if (!this.#use(entry, level, this.#clock.monotonicMs())) return undefined;
-    this.#hits++;
-    return entry.read(codec) as Promise<T>;
+    const nowMs = this.#clock.monotonicMs();
+    if (!this.#use(entry, level, nowMs)) return undefined;
+    const value =
+      staleMs === undefined ? entry.read(codec) : entry.readFresh(codec, staleMs, nowMs);
+    if (value !== undefined) this.#hits++;
+    return value as Promise<T> | undefined;
   }
 
   #use(entry: Entry, level: number, nowMs: number): boolean {

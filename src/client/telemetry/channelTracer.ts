@@ -74,6 +74,10 @@ export class ChannelTracer implements Tracer {
     return hasSubscribers(CALLS);
   }
 
+  get tracesGetOrSet(): boolean {
+    return hasSubscribers(CHANNELS.getOrSet);
+  }
+
   bind<F extends (...args: never[]) => unknown>(task: F): F {
     // `AsyncResource.bind` is many times slower.
     const resource = new AsyncResource('orlop');

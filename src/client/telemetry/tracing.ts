@@ -43,6 +43,8 @@ export type TracingChannelName = (typeof TRACING_CHANNELS)[number];
 export interface Tracer {
   /** Whether calls have a subscriber. Check it first, so that a call pays nothing otherwise. */
   readonly tracesCalls: boolean;
+  /** The same for `getOrSet`. */
+  readonly tracesGetOrSet: boolean;
   /** Makes `task` run in the current asynchronous context, instead of in that of a socket. */
   bind<F extends (...args: never[]) => unknown>(task: F): F;
   /** Publishes a call that has just been submitted, and settles as that does. */
