@@ -173,8 +173,10 @@ async function startNode(...flags: string[]): Promise<TestServer> {
 }
 
 it.each([
-  { version: 2, sizes: 'small', count: SMALL_COMMANDS },
-  { version: 3, sizes: 'small', count: SMALL_COMMANDS, events: 'EA' },
+  ...nightlyAfterFirst([
+    { version: 2, sizes: 'small', count: SMALL_COMMANDS },
+    { version: 3, sizes: 'small', count: SMALL_COMMANDS, events: 'EA' },
+  ]),
   { version: 3, sizes: 'around 4 KiB', count: COMMANDS / 3, events: 'EA' },
 ] as const)('replies like Redis in RESP$version, with collections $sizes', async (run) => {
   const node = await startNode();

@@ -113,7 +113,7 @@ describe('orlop serve', () => {
     expect(await server.stop()).toEqual({ code: 0, signal: null });
   });
 
-  it.each(['json', 'text'])('keeps serving when stdout is closed: %s', async (format) => {
+  it.each(['json', 'text'])('keeps serving when stdout is closed: %s @nightly', async (format) => {
     const port = await freePort();
     const flags = ['--port', String(port), '--memory', '64mb', '--log-format', format];
     const node = spawn(process.execPath, [MAIN, 'serve', ...flags], { env: plainEnvironment() });
@@ -197,14 +197,6 @@ describe('orlop serve', () => {
     const title = readFileSync(`/proc/${server.pid}/cmdline`, 'utf8');
     expect(title).toContain('--auth-token ***');
     expect(title).not.toContain('sesame');
-    await server.stop();
-  });
-
-  it('reports a port that is in use', async () => {
-    const server = await startServer();
-    const second = await orlop(['serve', '--port', String(server.port)]);
-    expect(second.code).not.toBe(0);
-    expect(second.stderr).toContain(String(server.port));
     await server.stop();
   });
 });

@@ -128,7 +128,7 @@ describe.each(SLOW_SUITE_LISTENERS)('when a node fails ($name)', ({ flags }) => 
     await again.stop();
   });
 
-  test('SIGSTOP: calls time out and succeed after SIGCONT', async () => {
+  test('SIGSTOP: calls time out and succeed after SIGCONT @nightly', async () => {
     const server = await startServer({ flags });
     const client = open(server.url, { timeoutMs: 200 });
     // The first call also waits for the connection.

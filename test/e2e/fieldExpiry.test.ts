@@ -10,7 +10,6 @@ import { STATUS } from '../../src/protocol/status.js';
 import { TYPE_EXPIRING_HASH } from '../../src/protocol/wire.js';
 import { openClient } from '../support/openClient.js';
 import type { RespClient } from '../support/respClient.js';
-import { nightlyAfterFirst } from '../support/sets.js';
 import { useTempDir } from '../support/tempDir.js';
 import { orlop } from './support/cli.js';
 import { SHARDED } from './support/cluster.js';
@@ -102,9 +101,9 @@ it('removes the fields of hashes that are on the disk tier after a restart @nigh
   expect(await redis.call('HPEXPIRETIME', onDisk, 'FIELDS', 1, 'a')).toEqual([FAR_MS]);
 });
 
-const QUOTAS = nightlyAfterFirst(['0=4mb', '0=4mb:noeviction']);
+const QUOTAS = ['0=4mb', '0=4mb:noeviction'];
 
-it.each(QUOTAS)('removes fields on all copies, also on one that was away, %s', async (quota) => {
+it.each(QUOTAS)('removes fields on all copies, also an absent one, %s @nightly', async (quota) => {
   const flags = [...RESP, ...SHARDED, '--quota', quota, '--data-dir'];
   const cluster = await TestCluster.start((name) => [...flags, join(temp.root, name)]);
   await cluster.waitUntilReady();

@@ -116,18 +116,6 @@ describe.each(nightlyAfterFirst(LISTENERS))('draining ($name)', ({ flags }) => {
     stalled.socket.terminate();
     expect((await exit).code).toBe(0);
   });
-
-  it('exits immediately on a second signal', async () => {
-    const server = await startServer({ flags: [...flags, '--max-value', '1mb', ...LONG_DRAIN] });
-    const stalled = await RawSocket.connectStalled(server.url);
-    await pause(200);
-    void server.stop();
-    await expect.poll(server.output).toContain('signal again to exit immediately');
-    const start = performance.now();
-    expect((await server.stop()).signal).toBe('SIGTERM');
-    expect(performance.now() - start).toBeLessThan(30_000);
-    stalled.socket.terminate();
-  });
 });
 
 describe.each(

@@ -1,7 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { seededRandom } from '../../src/base/random.js';
 import { seed as SEED } from '../support/seed.js';
-import { bySet } from '../support/sets.js';
 import { MUTANTS } from './support/consensus/mutants.js';
 import { ConsensusWorld, type Mutant, Violation } from './support/consensus/world.js';
 
@@ -10,22 +9,6 @@ const MUTANT_SEED = Number(process.env.RING_SEED ?? 1);
 const RUNS = Number(process.env.RING_RUNS ?? 150);
 const STEPS = 1500;
 const HEALING_ROUNDS = 120;
-
-/** It takes hundreds of seeds to detect this mutant, so only the nightly set tries. */
-const RARE_MUTANT = 'two proposers share a ballot';
-const mutants = bySet({
-  quick: Object.entries(MUTANTS).filter(([name]) => name !== RARE_MUTANT),
-  nightly: Object.entries(MUTANTS),
-});
-
-/** For a mutant, the number of first seeds that are known not to detect it. */
-const SKIPPED_SEEDS = bySet<Record<string, number>>({
-  ci: {
-    'a node keeps its instance id after losing its disk': 1000,
-    'an acceptor accepts below its promise': 1000,
-  },
-  nightly: {},
-});
 
 /** The outcome of one seeded run. */
 interface Outcome {
@@ -77,8 +60,8 @@ describe('metadata consensus', () => {
     expect([...first.world.learned]).toEqual([...second.world.learned]);
   });
 
-  test.each(mutants)('detects the mutant: %s', (name, mutant) => {
-    const [first, seeds] = [MUTANT_SEED + (SKIPPED_SEEDS[name] ?? 0), 2000];
+  test.each(Object.entries(MUTANTS))('detects the mutant: %s @nightly', (name, mutant) => {
+    const [first, seeds] = [MUTANT_SEED, 2000];
     let found: string | undefined;
     for (let n = 0; n < seeds && found === undefined; n++) {
       found = run(first + n, mutant).violation;

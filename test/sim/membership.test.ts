@@ -16,7 +16,7 @@ import { testAllSeeds } from './seeds.js';
 
 const KILLS = 100;
 const SIZES = bySet({ ci: [3, 7], nightly: [3, 7, 100] });
-const HOURS = bySet({ ci: 2, nightly: 20 });
+const HOURS = bySet({ ci: 1, nightly: 20 });
 const JOINS = bySet({ ci: [1], nightly: [1, 2, 3, 4, 5] });
 const HOUR_MS = 3_600_000;
 

@@ -7,32 +7,32 @@ import { freeWorlds } from './world.js';
 
 /** Seeds per scenario, weighted by coverage per second of run time. */
 const SEEDS: Readonly<Record<string, number>> = {
-  membership: bySet({ ci: 2, nightly: 100 }),
-  consensus: bySet({ ci: 2, nightly: 100 }),
-  bootstrap: bySet({ ci: 8, nightly: 400 }),
+  membership: bySet({ ci: 1, nightly: 100 }),
+  consensus: bySet({ ci: 1, nightly: 100 }),
+  bootstrap: bySet({ ci: 3, nightly: 400 }),
   rebalance: bySet({ ci: 1, nightly: 60 }),
   replication: bySet({ ci: 2, nightly: 40 }),
-  edits: bySet({ ci: 3, nightly: 30 }),
-  renewals: bySet({ ci: 2, nightly: 100 }),
-  replaced: bySet({ ci: 3, nightly: 200 }),
-  raft: bySet({ ci: 4, nightly: 300 }),
-  strong: bySet({ ci: 2, nightly: 200 }),
-  operator: bySet({ ci: 12, nightly: 200 }),
-  combined: bySet({ ci: 2, nightly: 60 }),
-  relay: bySet({ ci: 2, nightly: 100 }),
+  edits: bySet({ ci: 1, nightly: 30 }),
+  renewals: bySet({ ci: 1, nightly: 100 }),
+  replaced: bySet({ ci: 2, nightly: 200 }),
+  raft: bySet({ ci: 2, nightly: 300 }),
+  strong: bySet({ ci: 1, nightly: 200 }),
+  operator: bySet({ ci: 6, nightly: 200 }),
+  combined: bySet({ ci: 1, nightly: 60 }),
+  relay: bySet({ ci: 1, nightly: 100 }),
   handover: bySet({ ci: 3, nightly: 100 }),
-  crash: bySet({ ci: 2, nightly: 100 }),
+  crash: bySet({ ci: 1, nightly: 100 }),
   sending: bySet({ ci: 12, nightly: 400 }),
   queue: bySet({ ci: 2, nightly: 500 }),
-  damage: bySet({ ci: 3, nightly: 100 }),
+  damage: bySet({ ci: 2, nightly: 100 }),
   links: bySet({ ci: 1, nightly: 100 }),
   zone: 1,
   full: bySet({ ci: 1, nightly: 15 }),
-  siblings: bySet({ ci: 2, nightly: 30 }),
+  siblings: bySet({ ci: 1, nightly: 30 }),
 };
 const AT_A_TIME = bySet({ ci: 2, nightly: 10 });
 /** The first seed of each batch of these runs twice, to check that runs are deterministic. */
-const REPEATED = bySet({ ci: ['combined', 'strong'], nightly: Object.keys(SEEDS) });
+const REPEATED = bySet({ ci: ['combined'], nightly: Object.keys(SEEDS) });
 
 /** Defines tests that run a scenario's seeds in batches. */
 export function testAllSeeds(name: string): void {

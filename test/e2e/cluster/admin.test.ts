@@ -170,7 +170,7 @@ describe('cluster administration', () => {
     }
   });
 
-  it('permanently replaces a dead node with a live standby', async () => {
+  it('permanently replaces a dead node with a live standby @nightly', async () => {
     const cluster = await TestCluster.start(NO_IO_THREADS);
     const [a, , c] = cluster.abc;
     const [, e] = await Promise.all(
@@ -187,7 +187,7 @@ describe('cluster administration', () => {
     expect(await members()).toContainEqual({ id: 'd', weight: 1 });
   });
 
-  it('rejects invalid or unreachable addresses and keeps none as a seed', async () => {
+  it('rejects invalid or unreachable addresses and keeps none as a seed @nightly', async () => {
     const cluster = await TestCluster.prepare([], 2);
     const [ownPort, unused] = cluster.ports;
     const a = await cluster.launch(0, []);
@@ -218,7 +218,7 @@ describe('cluster administration', () => {
     expect(simple.status).toBe(400);
   });
 
-  it('adds a node that was started standalone', async () => {
+  it('adds a node that was started standalone @nightly', async () => {
     const nodes = await TestCluster.prepare(NO_IO_THREADS, 2);
     const [a, b] = await Promise.all([nodes.launch(0, []), nodes.launch(1, [])]);
     const { cluster } = (await fetchNodes(a)).topology ?? {};

@@ -46,7 +46,7 @@ it('writes no plaintext to disk and recovers after a crash', async () => {
   expect(leaks()).toEqual([]);
 });
 
-it('control: the search finds plaintext in an unencrypted log', async () => {
+it('control: the search finds plaintext in an unencrypted log @nightly', async () => {
   const server = await start();
   await withClient(server, fill);
   await server.stop();

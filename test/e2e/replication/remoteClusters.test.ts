@@ -435,7 +435,7 @@ describe('two single nodes', () => {
   });
 });
 
-describe('a full cluster that evicts its writes during an outage', () => {
+describe('a full cluster that evicts its writes during an outage @nightly', () => {
   const link = new PortForwarder();
   const [east, west] = [new Region('east'), new Region('west')];
   const folder = tempDir();

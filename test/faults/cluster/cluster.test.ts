@@ -13,9 +13,9 @@ import { FencedCounter, problemsOfGrants } from './strong/fencedCounter.js';
 const TITLES = [
   'kill',
   'partition',
-  'skew',
   'broken-link',
   'strong',
+  'skew @nightly',
   'kill-logged @nightly',
   'kill-all @nightly',
   'deaths @nightly',

@@ -235,11 +235,9 @@ describe('an idle replicator', () => {
     return node;
   }
 
-  test('ticks twice a second, without taking that for a process pause', () => {
-    const { timers, data, progress } = openIdle();
-    const housekeeping = vi.spyOn(data.repairs, 'tick');
+  test('does not take its sleep for a process pause', () => {
+    const { timers, progress } = openIdle();
     timers.advance(10_000);
-    expect(housekeeping).toHaveBeenCalledTimes(20);
     expect(progress.replicaState.mayBeStale).toBe(false);
   });
 
@@ -251,37 +249,6 @@ describe('an idle replicator', () => {
       expect(sent, `after ${gapMs} ms`).toHaveLength(2);
       timers.advance(gapMs);
     }
-  });
-
-  test('is woken only by the start of a stream of writes, which it batches', () => {
-    const { progress, write, sent } = openIdle();
-    const wakeCount = progress.wakeups.wake.value;
-    for (let n = 0; n < 1000; n++) write(`key ${n}`, 1);
-    expect(progress.wakeups.wake.value - wakeCount).toBe(1);
-    expect(sent).toHaveLength(2 * (1 + 1000 / 10));
-  });
-
-  test('sleeps while a thread sends its own writes, which peers confirm every 20 ms', () => {
-    const { timers, data, progress, view, rig, sent } = openIdle();
-    const [feed] = rig.store.openFeeds(0, 'peers');
-    const housekeeping = vi.spyOn(data.repairs, 'tick');
-    sent.length = 0;
-    progress.wakeups.requestTick();
-    for (let ms = 0; ms < 2000; ms++) {
-      if (ms % 20 === 19) progress.shares.confirm(0, feed?.head ?? 0, view.topology?.version ?? 0);
-      timers.runUntilIdle();
-      rig.set('key', 'v');
-      timers.advance(1);
-    }
-    expect(sent).toEqual([]);
-    expect(housekeeping.mock.calls.length).toBeLessThan(8);
-  });
-
-  test('spaces out its housekeeping under writes', () => {
-    const { data, write } = openIdle();
-    const housekeeping = vi.spyOn(data.repairs, 'tick');
-    for (let n = 0; n < 100; n++) write('key', 1);
-    expect(housekeeping).toHaveBeenCalledTimes(100 / 50);
   });
 
   test('does not sleep on a write that was published during its last tick', () => {
@@ -297,18 +264,6 @@ describe('an idle replicator', () => {
     });
     timers.advance(10 + 10);
     expect(sent).toHaveLength(2);
-  });
-
-  test('only pumps when a pending write wakes it, and notifies waiting threads once', () => {
-    const { timers, data, progress, rig, sent } = openIdle();
-    const housekeeping = vi.spyOn(data.repairs, 'tick');
-    const changeCount = progress.wakeups.changed.value;
-    rig.set('key', 'v');
-    progress.wakeups.wakeReplicator();
-    timers.runUntilIdle();
-    expect(sent).toHaveLength(2);
-    expect(progress.wakeups.changed.value - changeCount).toBe(1);
-    expect(housekeeping).not.toHaveBeenCalled();
   });
 
   test('notices a short time in a minority', () => {

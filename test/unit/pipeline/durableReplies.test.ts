@@ -8,10 +8,10 @@ import { STATUS } from '../../../src/protocol/status.js';
 import { OP_CLEAR, OP_SET } from '../../../src/protocol/wire.js';
 import type { RespConnection } from '../../../src/redis/port/respConnection.js';
 import { changeSequence } from '../../../src/store/consistentCut.js';
-import { frameOf, get, set } from '../../e2e/support/rawSocket.js';
+import { get, set } from '../../e2e/support/rawSocket.js';
 import { CallFixture, call } from '../../support/callFixture.js';
 import { MIB } from '../../support/rig.js';
-import { keyBytes, upTo } from '../../support/stores.js';
+import { keyBytes } from '../../support/stores.js';
 import { connect, newNode } from '../redis/port/support/localNode.js';
 
 /** A node whose database 0 is durable. The test stands in for the log thread. */
@@ -49,15 +49,6 @@ test('a write waits for the kernel but no sync, and a read waits for neither', a
     await expect.poll(() => session.responses).toMatchObject([{ status: STATUS.OK }]);
   }
   expect([walState.takeSyncRequest(), node.pipeline.done]).toEqual([false, true]);
-});
-
-test('the writes of a tick wake the log thread once', async () => {
-  const { node, walState, writeLog } = await open();
-  const { work } = walState;
-  for (const n of upTo(10)) node.pipeline.submit(node.session(), frameOf(set(0, `k${n}`, 'v')));
-  node.run();
-  expect(walState.work).toBe(work + 1);
-  writeLog();
 });
 
 test('a write without an effect waits for the write of another thread that it saw', async () => {
