@@ -200,11 +200,11 @@ export class ServerThread implements ExchangeHost {
     const peers = new PeerAuthenticator(clusterState?.credentials);
     const handshake = new Handshake(this.access, peers, limits, cluster, deps.store.runId);
     const { pipeline, counters } = this;
-    const countFreezes = (): number =>
-      (cluster.topology?.target.members.length ?? 1) > 1 ? this.#timeouts.countFreezes() : 0;
+    const countFreezes = (): number => this.#timeouts.countFreezes();
     this.#connectionDeps = { pipeline, handshake, limits, counters, timers, guard, countFreezes };
     this.router = this.#createRouter();
-    this.#timeouts = new Timeouts(clock, limits.frameTimeoutMs);
+    const hasPeers = (): boolean => (cluster.topology?.target.members.length ?? 1) > 1;
+    this.#timeouts = new Timeouts(clock, limits.frameTimeoutMs, hasPeers);
     this.#timeoutTimer = timers.every(tickMs(limits.frameTimeoutMs), () => this.guard(this.#tick));
     this.#timeoutTimer.unref();
     cluster.onTopology(() => this.#onViewChange());

@@ -147,6 +147,21 @@ describe.each(SLOW_SUITE_LISTENERS)('when a node fails ($name)', ({ flags }) => 
     await server.stop();
   });
 
+  test('SIGSTOP: a pop whose connection was dropped meanwhile takes no element', async () => {
+    const server = await startServer({ flags });
+    const client = open(server.url, { timeoutMs: 200, stallMs: 4000 });
+    const patient = { timeoutMs: 20_000 };
+    await client.lists.push('jobs', 'job', patient);
+    await server.freeze();
+    const pop = client.lists.shift('jobs', { wait: Infinity });
+    await expect(pop).rejects.toMatchObject({ code: 'DISCONNECTED', outcome: 'unknown' });
+    await new Promise((resolve) => setTimeout(resolve, 1000));
+    server.process.kill('SIGCONT');
+    await waitFor(() => client.ping());
+    expect(await client.lists.range('jobs', 0, -1, patient)).toEqual(['job']);
+    await server.stop();
+  });
+
   test('SIGTERM: every call succeeds or fails with an OrlopError', async () => {
     const server = await startServer({ flags });
     const events: ClientEvent[] = [];

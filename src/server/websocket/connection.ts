@@ -10,8 +10,9 @@
  *                     closed (`socket` is undefined)
  *
  * While a node is frozen, its clients give up on their writes and send newer ones to other nodes.
- * The old ones are still in its sockets, and would overwrite those. So after a freeze, the frames
- * of a client or a peer wait for the pong to a ping, which one that has given up never sends.
+ * The old ones are still in its sockets. They would overwrite those, or pop elements for nobody. So
+ * after a freeze, the frames of a client or a peer wait for the pong to a ping, which one that has
+ * given up never sends.
  */
 
 import type { Timers } from '../../base/timers.js';
@@ -54,7 +55,7 @@ export interface ConnectionDeps {
   readonly timers: Timers;
   /** Runs work that is not part of a socket event. An exception fails the thread. */
   readonly guard: (work: () => void) => void;
-  /** Changes whenever the thread has been frozen while other nodes could take its requests. */
+  /** Changes whenever the thread has been frozen for so long that a client may have given up. */
   readonly countFreezes: () => number;
 }
 

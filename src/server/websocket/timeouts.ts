@@ -41,6 +41,8 @@ const CROWDED_HELLO_MS = 2000;
  * this much silence (`DEAD_SILENCE_MS`).
  */
 const FREEZE_MS = MAX_TICK_MS + 500;
+/** A client leaves its only node no sooner than this (the default of its `stallMs`). */
+const LONE_FREEZE_MS = 5000;
 
 /** The interval at which to call `Timeouts.tick`. */
 export function tickMs(frameTimeoutMs: number): number {
@@ -55,13 +57,15 @@ function isUnauthenticated(session: Session | undefined): session is Connection 
 export class Timeouts {
   readonly #clock: Clock;
   readonly #timeoutMs: number;
+  readonly #hasPeers: () => boolean;
   #stripe = 0;
   #freezes = 0;
   /** When the thread was last known to run. */
   #runningMs: number;
 
-  constructor(clock: Clock, frameTimeoutMs: number) {
+  constructor(clock: Clock, frameTimeoutMs: number, hasPeers = () => true) {
     this.#clock = clock;
+    this.#hasPeers = hasPeers;
     this.#timeoutMs = frameTimeoutMs;
     this.#runningMs = clock.monotonicMs();
   }
@@ -69,7 +73,8 @@ export class Timeouts {
   /** How often the thread has been frozen. Input may be read before the overdue tick runs. */
   countFreezes(): number {
     const nowMs = this.#clock.monotonicMs();
-    if (nowMs - this.#runningMs >= FREEZE_MS) this.#freezes++;
+    const gapMs = nowMs - this.#runningMs;
+    if (gapMs >= FREEZE_MS && (gapMs >= LONE_FREEZE_MS || this.#hasPeers())) this.#freezes++;
     this.#runningMs = nowMs;
     return this.#freezes;
   }
