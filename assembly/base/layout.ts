@@ -141,9 +141,8 @@ export const H_CLEAR_VERSION: u32 = 320;
 export const H_LOCAL_CLEAR_VERSION: u32 = 328;
 /** The highest version known from the data log or from peers. Written by the host. */
 export const H_OBSERVED_VERSION: u32 = 336;
-/** Written by the host, two flags: see `versionOfTouch`. */
+/** Written by the host, a flag: see `versionOfTouch`. */
 export const H_HAS_REMOTES: u32 = 344;
-export const H_COUNTS_TOUCHES: u32 = 352;
 /** Written by the host, a u64: see `mayBeLate`. */
 export const H_UNDELIVERED_UNTIL: u32 = 360;
 /** Each value is handed out once, by CAS. */

@@ -23,7 +23,7 @@
  */
 import { CLEAR_ALL, CLEAR_TARGETS } from "../base/database";
 import {
-  FLOORS, H_CLEAR_VERSION, H_CLEAR_VERSIONS, H_COUNTS_TOUCHES, H_HAS_REMOTES,
+  FLOORS, H_CLEAR_VERSION, H_CLEAR_VERSIONS, H_HAS_REMOTES,
   H_OBSERVED_VERSION, L_CLEAR_SEEN, L_NOW, L_VERSION_BEFORE_CLEAR, L_VERSION_MAX,
   VERSION_COUNTER_BITS, floorsAt, laneAt, laneBlock, lanes,
 } from "../base/layout";
@@ -200,8 +200,6 @@ export function versionOfTouch(item: u32, isDurable: bool): u64 {
 
 /** The end of each room is left to touches that come faster than their places advance. */
 function touched(version: u64): u64 {
-  // The writes of an earlier release leave only REPLICATED_STEP of room.
-  if (atomic.load<u32>(H_COUNTS_TOUCHES) != 0) return version + 1;
   const writtenMs = version >> VERSION_COUNTER_BITS;
   const ageMs = nowMs > writtenMs ? nowMs - writtenMs : 0;
   const place = (version & COUNTER_MASK) < FIRST_ROOM

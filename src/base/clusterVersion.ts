@@ -16,18 +16,14 @@ export const FIRST_CLUSTER_VERSION = 1;
 /** A cluster version is encoded as a u16. */
 export const MAX_CLUSTER_VERSION = 0xffff;
 
-/** The cluster versions that this release can run. */
-export const SUPPORTED_VERSIONS: VersionRange = { lowest: 1, highest: 3 };
+/**
+ * The cluster versions in which this release can share a cluster with others. It opens the stored
+ * data of lower versions too, if no other release is running (`canRun`).
+ */
+export const SUPPORTED_VERSIONS: VersionRange = { lowest: 3, highest: 3 };
 
 /** The cluster version that turns each format or command on. */
-export const FEATURES = {
-  /** A repair asks the members for lost writes, and drops the keys that are then in doubt. */
-  forgetting: 3,
-  /** A merged restore has the owners purge a forgotten delete from their logs. */
-  purgedHistory: 3,
-  /** The version of a touch grows with the value's age, and needs more room below a write. */
-  orderedTouches: 3,
-} as const satisfies Record<string, number>;
+export const FEATURES = {} as const satisfies Record<string, number>;
 
 /**
  * The latest version that changed a file of the data directory. Raise it with such a feature: a
@@ -45,6 +41,10 @@ export function formatRange({ lowest, highest }: VersionRange): string {
   return lowest === highest ? `version ${lowest}` : `versions ${lowest} to ${highest}`;
 }
 
+const RAISE_ADVICE =
+  'Run "orlop cluster raise-version" on the previous release first, ' +
+  'or stop all nodes before you upgrade them';
+
 /** Explains why this release cannot run with `subject`, a cluster or a data directory. */
 export function unsupportedVersionError(
   subject: string,
@@ -54,7 +54,7 @@ export function unsupportedVersionError(
   const [age, advice] =
     clusterVersion > range.highest
       ? ['old', 'A cluster version cannot be lowered: run a newer release']
-      : ['new', 'Run an earlier release, and upgrade after "orlop cluster raise-version"'];
+      : ['new', RAISE_ADVICE];
   return new InputError(
     `orlop ${VERSION} is too ${age} for ${subject}, which has cluster version ${clusterVersion}: ` +
       `it supports ${formatRange(range)}. ${advice}`,

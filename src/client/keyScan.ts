@@ -1,7 +1,7 @@
 /** Lists the keys of a view. */
 import type { Key, MatchOptions, ScanOptions } from '../protocol/apiTypes.js';
 import { checkOptions, optionNames } from '../protocol/arguments.js';
-import { InvalidArgumentError, UnsupportedError } from '../protocol/errors.js';
+import { InvalidArgumentError } from '../protocol/errors.js';
 import { CALL_OPTIONS, pingRequest, scanRequest } from '../protocol/requestBuilders.js';
 import { literalPrefixOf, MAX_PATTERN_BYTES, matchesGlob } from '../protocol/resp/glob.js';
 import { readOk, readScanPageViews } from '../protocol/results.js';
@@ -33,12 +33,7 @@ function patternOf(match: string): Uint8Array {
 async function syncEvictions({ submitter }: View, peer: Peer, call: CallOptions): Promise<void> {
   const options = { ...call, timeoutMs: Math.max(call.timeoutMs ?? 0, SYNC_TIMEOUT_MS) };
   const policy = changePolicy(submitter.policy(call, true), { failFast: true });
-  try {
-    await submitter.submit({ id: 0, opcode: OP_SYNC_EVICTIONS }, readOk, options, policy, peer);
-  } catch (error) {
-    // A node of an earlier release does not know the request.
-    if (!(error instanceof UnsupportedError)) throw error;
-  }
+  await submitter.submit({ id: 0, opcode: OP_SYNC_EVICTIONS }, readOk, options, policy, peer);
 }
 
 /** Yields pages of keys without the view's prefix. `flags` are added to each request. */

@@ -28,7 +28,6 @@ import type {
 import { signalOf } from '../protocol/arguments.js';
 import { copyBytes } from '../protocol/bytes.js';
 import type { Codec } from '../protocol/codec.js';
-import { BadRequestError } from '../protocol/errors.js';
 import { readReceivers } from '../protocol/pubsub.js';
 import type { Request } from '../protocol/request.js';
 import {
@@ -584,19 +583,9 @@ export class Namespace<V = unknown, In = V> extends Keyspace<V, NamespaceKey, In
   async clear(options?: CallOptions): Promise<void> {
     checkCallOptions(options);
     await this.#view.shared.held.whenSent();
-    try {
-      await this.#deleteListed(FLAG_WITH_LEASES, options);
-    } catch (error) {
-      // A node of an earlier release cannot list leases.
-      if (!(error instanceof BadRequestError)) throw error;
-      await this.#deleteListed(0, options);
-    }
-  }
-
-  async #deleteListed(flags: number, options: CallOptions | undefined): Promise<void> {
     const page: Uint8Array[] = [];
     const scan = { ...options, pageSize: CLEAR_PAGE_KEYS, everyCopy: true };
-    for await (const names of scanPages(this.#view, scan, (bytes) => bytes, flags)) {
+    for await (const names of scanPages(this.#view, scan, (bytes) => bytes, FLAG_WITH_LEASES)) {
       // The key that equals the prefix has no name in the namespace.
       for (const name of names) if (name.length > 0) page.push(name);
       if (page.length >= CLEAR_PAGE_KEYS) await this.delMany(page.splice(0), options);

@@ -4,7 +4,6 @@
  * them, tells them of each topology in order, and runs their housekeeping on each tick.
  */
 
-import { FEATURES } from '../base/clusterVersion.js';
 import type { Config } from '../config/config.js';
 import type { DataLog } from '../persistence/dataLog.js';
 import { encryptedDevice, systemDevice } from '../persistence/disk/device.js';
@@ -12,8 +11,7 @@ import { DataKeys } from '../persistence/disk/encryption.js';
 import { failFastDevice, writeBehindDevice } from '../persistence/disk/writeBehind.js';
 import type { Pipeline } from '../pipeline/pipeline.js';
 import type { StoreLane } from '../store/lane.js';
-import { membersOf, type Topology } from '../topology/topology.js';
-import { highestCommonVersion } from '../topology/versions.js';
+import type { Topology } from '../topology/topology.js';
 import { DurableReplication, type DurableReplicationDeps } from './durable/durableReplication.js';
 import { withRoutedMerges } from './durable/routedMerges.js';
 import { stampFile } from './durable/stampFile.js';
@@ -120,7 +118,6 @@ export class DataPlane {
       ...deps,
       sendLocalBatch: localBatchSender(withRoutedMerges(view, deps.pipeline, deps.callLocalFrame)),
       clocks: this.clocks,
-      onRemoteTopology: () => this.#gateTouches(),
     });
     if (this.remotes !== undefined) store.expectRemoteWrites();
     const limits = { ...HINT_LIMITS, memoryBytes: deps.hintMemoryBytes };
@@ -181,7 +178,6 @@ export class DataPlane {
       this.clusterClear.onTopology(topology.cluster, this.replicator.isPublishing);
       this.#clusterClock.setDatabases(peerIds.length > 0 ? durable : 0);
     }
-    this.#gateTouches();
     this.#updateDurable();
     this.repairs.setPeers(new Set(peerIds));
   }
@@ -192,17 +188,6 @@ export class DataPlane {
     this.cleanup.tick(nowMs);
     this.#unlistedCopies.tick(nowMs);
     this.remotes?.tick(nowMs);
-  }
-
-  /**
-   * A touch must stay below the next write of any node, also of one in a remote cluster. No format
-   * changes, so the releases of the members decide, without a raise of the cluster version.
-   */
-  #gateTouches(): void {
-    const { store, view } = this.#deps;
-    const topologies = [view, ...(this.remotes?.clusters ?? [])].map(({ topology }) => topology);
-    const members = topologies.flatMap((topology) => membersOf(topology));
-    store.setCountsTouches(highestCommonVersion(members) < FEATURES.orderedTouches);
   }
 
   #updateDurable(): void {

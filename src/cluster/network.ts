@@ -32,7 +32,6 @@ import {
   peekNodeName,
   savedNodeName,
 } from './metadata/controllerSetup.js';
-import { watchForOlderPeers } from './olderPeers.js';
 import type { SharedClusterState } from './sharedClusterState.js';
 import type { Channel, ChannelStats } from './transport/channel.js';
 import { EncryptedChannel } from './transport/encryptedChannel.js';
@@ -53,8 +52,6 @@ export interface NetworkOptions
   readonly plainRespPort: number | undefined;
   /** Whether the node is ready for clients, as reported to Consul. */
   readonly isReady: () => boolean;
-  /** Called if this node cannot run beside the others. */
-  readonly onFailure: (error: Error) => void;
 }
 
 /**
@@ -221,7 +218,6 @@ export async function openNetwork(options: NetworkOptions): Promise<Network> {
     ...systemRuntime,
   });
   logChanges(gossip, log);
-  watchForOlderPeers({ ...systemRuntime, gossip, log, onFatal: options.onFailure });
   const close = async (): Promise<void> => {
     watch?.cancel();
     await Promise.all([socket.close(), discovery.close()]);

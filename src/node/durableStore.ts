@@ -42,7 +42,7 @@ export async function openStore(
     const store = createStore(config, storeOptions(config, threads));
     return { store, dataLog: undefined, loadingServer: undefined };
   }
-  await prepareUpgrade(config, folder, log);
+  prepareUpgrade(config, folder, log);
   // Imported lazily, so that a node without a data directory pays nothing for it.
   const { DataLog } = await import('../persistence/dataLog.js');
   const keys = new DataKeys(config.dataKeys ?? []);

@@ -6,7 +6,6 @@ import type { Logger } from '../base/logger.js';
 import { systemRuntime } from '../base/runtime.js';
 import { withStateErrors } from '../cluster/metadata/controllerSetup.js';
 import { startingVersion } from '../cluster/metadata/startingVersion.js';
-import { checkSavedPeers } from '../cluster/olderPeers.js';
 import type { Config } from '../config/config.js';
 import { type Device, encryptedDevice, systemDevice } from '../persistence/disk/device.js';
 import { DataKeys } from '../persistence/disk/encryption.js';
@@ -29,9 +28,8 @@ export function checkDirectoryVersion(config: Config): void {
 }
 
 /** Prepares a directory of an earlier release, before its log is opened. Throws `InputError`. */
-export async function prepareUpgrade(config: Config, folder: string, log: Logger): Promise<void> {
+export function prepareUpgrade(config: Config, folder: string, log: Logger): void {
   const isGossipEnabled = config.cluster.gossipEnabled;
-  if (isGossipEnabled) await checkSavedPeers(config);
   try {
     const deps = { ...systemRuntime, device: deviceOf(config), isGossipEnabled };
     if (withStateErrors(() => convertFirstRelease(deps, folder)))

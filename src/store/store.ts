@@ -360,11 +360,6 @@ export class Store {
     for (const arena of this.arenas) Atomics.store(arena.headerWord('H_HAS_REMOTES'), 0, 1);
   }
 
-  /** While this is on, a touch adds 1 to the version, as in releases before cluster version 3. */
-  setCountsTouches(on: boolean): void {
-    for (const arena of this.arenas) Atomics.store(arena.headerWord('H_COUNTS_TOUCHES'), 0, +on);
-  }
-
   /**
    * Items of the databases in the mask are not removed until this time has passed their expiry too
    * (`assembly/memory/expiryHorizon.ts`). The mask is empty at first.

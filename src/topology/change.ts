@@ -19,7 +19,7 @@ import {
   validateTopology,
 } from './topology.js';
 import { encodeTopology, topologyDigest } from './topologyCodec.js';
-import { clusterVersionOf, haveSameVersions, versionsOf } from './versions.js';
+import { canRun, clusterVersionOf, haveSameVersions, versionsOf } from './versions.js';
 
 /** A proposed topology change. */
 export type Change =
@@ -307,7 +307,7 @@ function withTarget(before: Topology, layout: Layout): Topology {
 /** Admits a node, in place of the one with the id `replaced` if that is still a member. */
 function admit(before: Topology, member: Member, replaced?: string): Topology {
   const { target } = before;
-  requireSupport([member], clusterVersionOf(before));
+  if (!canRun(member, before)) requireSupport([member], clusterVersionOf(before));
   const layout =
     replaced !== undefined && memberOf(target, replaced)
       ? withMember(withoutMember(target, replaced), requireValidHost(member))

@@ -59,7 +59,8 @@ beforeAll(async () => {
   file.users.ada.password = await hashPassword(PASSWORD, systemRandom);
   const flags = [
     ...['--users-file', folder.write('users.yaml', JSON.stringify(file))],
-    ...['--cluster-key', 'ab'.repeat(32), '--replicas', '2', '--initial-cluster-version', '1'],
+    ...['--cluster-key', 'ab'.repeat(32), '--replicas', '2'],
+    ...['--initial-cluster-version', `${SUPPORTED_VERSIONS.lowest}`],
     ...['--remote', 'west=ws://127.0.0.1:1', '--remote', 'south=ws://127.0.0.1:1'],
     ...['--memory', '128mb', '--max-value', '16mb', '--quota', '3=4mb:noeviction'],
   ];
@@ -264,11 +265,14 @@ it('changes a setting on one node, shows that the nodes differ, and resets it', 
 
 it('shows the cluster version, and raises it', async () => {
   await tab.goTo('cluster');
-  await tab.see(/cluster version 1$/, tab.region('Nodes'));
-  await tab.button('Raise version').waitFor();
-  await tab.photograph('cluster-version');
-  await tab.act('Raise version');
-  await tab.see(new RegExp(`cluster version ${SUPPORTED_VERSIONS.highest}$`), tab.region('Nodes'));
+  const { lowest, highest } = SUPPORTED_VERSIONS;
+  await tab.see(new RegExp(`cluster version ${lowest}$`), tab.region('Nodes'));
+  if (lowest < highest) {
+    await tab.button('Raise version').waitFor();
+    await tab.photograph('cluster-version');
+    await tab.act('Raise version');
+  }
+  await tab.see(new RegExp(`cluster version ${highest}$`), tab.region('Nodes'));
   await tab.button('Raise version').waitFor({ state: 'detached' });
 });
 

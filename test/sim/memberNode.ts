@@ -13,6 +13,8 @@ import type { Host } from './host.js';
 export const GOSSIP_PORT = 7701;
 
 export interface MemberOptions {
+  /** The name of its release in gossip. */
+  readonly release?: string;
   /** Addresses to join. */
   readonly join: readonly string[];
   /** Whether the join list is still available. Defaults to always. */
@@ -73,7 +75,7 @@ export function createMemberNode(host: Host, options: MemberOptions): MemberNode
     gossipPort: GOSSIP_PORT,
     zone: host.profile.zone,
     weight: options.weight ?? host.profile.weight,
-    version: '0.0.0',
+    version: options.release ?? '0.0.0',
     ...options.respPorts,
   };
   const source = joinSource(options);

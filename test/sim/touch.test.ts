@@ -5,7 +5,6 @@ import { versionTimeMs } from '../../src/base/versionTime.js';
 import type { Request } from '../../src/protocol/request.js';
 import { STATUS } from '../../src/protocol/status.js';
 import * as wire from '../../src/protocol/wire.js';
-import type { Member } from '../../src/topology/topology.js';
 import { callRequest } from '../support/calls.js';
 import { ScriptedCluster, SECOND_MS } from './scriptedCluster.js';
 
@@ -13,7 +12,6 @@ type Command = Omit<Request, 'id'>;
 
 const IDS = ['a', 'b', 'c'];
 const CONVERGE_MS = 8 * SECOND_MS;
-const EARLIER_RELEASE = { lowest: 1, highest: 2 };
 const HOUR_MS = 3600 * SECOND_MS;
 
 const call = (...commands: (string | string[])[]): Command => callRequest(0, commands);
@@ -136,24 +134,6 @@ it('many touches lose to a delete by a clock that is behind the value', () => {
   cluster.callAll('a', new Array(1000).fill(touch(key, HOUR_MS)));
   heal();
   expect(cluster.nodesWith(key)).toEqual([]);
-});
-
-it('a touch stays below the next write of a member with an earlier release', () => {
-  const { cluster, key } = start();
-  const member = { ...(cluster.node('a').view.memberOf('c') as Member), versions: EARLIER_RELEASE };
-  cluster.changeTopology({ kind: 'admit', member });
-  cluster.world.run(CONVERGE_MS);
-  const versionAfter = (command: Command): bigint => {
-    let version = 0n;
-    const flags = wire.FLAG_TTL | wire.FLAG_WITH_META;
-    cluster.node('a').send({ ...command, flags }, (response) => {
-      version = response.version() ?? 0n;
-    });
-    cluster.world.run(SECOND_MS);
-    return version;
-  };
-  const written = versionAfter(set(key, 'old'));
-  expect(versionAfter(touch(key, HOUR_MS))).toBe(written + 1n);
 });
 
 it.each([1, 2])('a later expiry wins over more renewals, after %i writes at once', (writes) => {

@@ -1,7 +1,6 @@
 /** `orlop hotkeys`, `bigkeys`, `slowlog` and `clients`: the diagnostics of all nodes as a table. */
 import { formatDuration } from '../../base/durations.js';
 import { systemRandom } from '../../base/random.js';
-import { OrlopError } from '../../protocol/errors.js';
 import type { ByNode, Diagnostics, OptionalKey } from '../../protocol/http/diagnostics.js';
 import { HIDDEN_KEYS_NOTE } from '../../protocol/http/omissions.js';
 import { addConnectionFlags, type ConnectionFlags, scopeOption } from '../connectionFlags.js';
@@ -79,20 +78,12 @@ const VIEWS: { readonly [Name in Topic]: View<Diagnostics[Name]> } = {
   },
 };
 
-/** Each request advances the scan of each node. An earlier release has only the sample. */
+/** Each request advances the scan of each node. */
 async function scanAllKeys(path: string, shell: Shell<Flags>) {
   const scanPath = `${path}&scan=${systemRandom.below(2 ** 32)}`;
   const next = () => fetchFromAnyNode<ByNode<Diagnostics['bigkeys']>>(scanPath, shell);
-  let document = await next().catch((error) => {
-    if (!(error instanceof OrlopError && error.code === 'BAD_REQUEST')) throw error;
-    return fetchFromAnyNode<ByNode<Diagnostics['bigkeys']>>(path, shell);
-  });
+  let document = await next();
   while (document.nodes.some(({ complete }) => complete === false)) document = await next();
-  const old = document.nodes.filter(({ complete }) => !complete);
-  reportOmissions(
-    shell,
-    old.map(({ node }) => `${node} can only sample its keys; upgrade it`),
-  );
   return document;
 }
 

@@ -73,27 +73,23 @@ async function countKeys(shell: Shell<ExportFlags>, redis: SourceScan, { from, t
 /** Keeps the routes that have keys. Throws `ForbiddenError` if the user may list none of them. */
 async function plan(shell: Shell<ExportFlags>, redis: SourceScan, routes: readonly Route[]) {
   const used: (Route & { readonly keys: number })[] = [];
-  const forbidden: number[] = [];
+  let forbidden = 0;
   for (const route of routes) {
     try {
       const keys = await countKeys(shell, redis, route);
       if (keys > 0) used.push({ ...route, keys });
     } catch (error) {
-      forbidden.push(route.from);
-      if (!(error instanceof ForbiddenError) || forbidden.length === routes.length) throw error;
+      if (!(error instanceof ForbiddenError) || ++forbidden === routes.length) throw error;
     }
   }
-  return { routes: used, forbidden };
+  return used;
 }
 
 /** The keys that the flags select, and that the export has not even seen. */
-async function unseenKeys(shell: Shell<ExportFlags>, selected: Route[], forbidden: number[]) {
+async function unseenKeys(shell: Shell<ExportFlags>, selected: Route[]) {
   const databases = selected.map(({ from }) => from);
   const prefix = literalPrefixOf(Buffer.from(shell.flags.match));
   const omissions = await unreadableKeys(shell, databases, prefix, '--match');
-  // A node of an earlier release does not say what the user may read.
-  if (omissions.length === 0 && forbidden.length > 0)
-    omissions.push(`the Orlop user may not list the databases ${forbidden.join(', ')}`);
   // Strong keys belong to no database.
   if (selected.length === 1) return omissions;
   const { match } = shell.flags;
@@ -127,7 +123,7 @@ async function exportKeys(shell: Shell<ExportFlags>, address: string): Promise<v
   try {
     await orlop.ready();
     const evictedBefore = await evictionsOf(redis);
-    const { routes, forbidden } = await plan(shell, redis, selected);
+    const routes = await plan(shell, redis, selected);
     const total = sumOf(routes, ({ keys }) => keys);
     if (!flags.listSkipped) bar.start(total, 0);
     for (const { from, to } of routes) {
@@ -141,7 +137,7 @@ async function exportKeys(shell: Shell<ExportFlags>, address: string): Promise<v
     const comparison = new SampleComparison(redis, new KeyCopier(orlop, options), report);
     for (const { from, to } of routes) await comparison.sample(connection, pattern, to, from);
     const evicted = Math.max(0, (await evictionsOf(redis)) - evictedBefore);
-    const omissions = await unseenKeys(shell, selected, forbidden);
+    const omissions = await unseenKeys(shell, selected);
     const { exported: count, skipped } = exporter;
     const result = { count, skipped, isLoss, evicted, sample: comparison.result, omissions };
     printSummary(shell, { verb: 'exported', ...result });

@@ -119,7 +119,6 @@ class Upload {
     refused: 0,
   };
   unselected = 0;
-  #hasStrongKeys = false;
   #isInFlight = false;
 
   constructor(source: Source, isPiped: boolean) {
@@ -132,8 +131,7 @@ class Upload {
     const selection = restoreSelection(database, prefix);
     const select = (record: RecordCursor): boolean => {
       const isSelected = selection?.(record) ?? true;
-      if (isSelected) this.#hasStrongKeys ||= record.kind === 'strongPut';
-      else if (isItem(record)) this.unselected++;
+      if (!isSelected && isItem(record)) this.unselected++;
       return isSelected;
     };
     const stopListening = onShutdownSignal((signal) => this.#onSignal(signal));
@@ -151,10 +149,9 @@ class Upload {
 
   /** Waits while the node runs another restore, which may be the rest of an interrupted one. */
   async #send(body: Uint8Array): Promise<void> {
-    const { merge, node, overwriteStrong = false } = this.#source.shell.flags;
+    const { merge, node, overwriteStrong } = this.#source.shell.flags;
     const options = [...(merge ? ['merge'] : []), ...(node ? ['scope=node'] : [])];
-    // A node of an earlier release refuses the parameter, instead of overwriting unasked.
-    if (this.#hasStrongKeys && !merge && !node) options.push(`overwrite_strong=${overwriteStrong}`);
+    if (overwriteStrong) options.push('overwrite_strong');
     const path = `/cache/restore${options.length === 0 ? '' : '?'}${options.join('&')}`;
     const request = { method: 'POST', body };
     this.#isInFlight = true;

@@ -176,7 +176,7 @@ function readToken(response: ResponseReader): string | undefined {
 
 interface AgedToken {
   readonly token: string;
-  /** For this long the tag has not been invalidated. 0 from a node of an earlier release. */
+  /** For this long the tag has not been invalidated. */
   readonly ageMs: number;
 }
 

@@ -49,8 +49,8 @@ const responseCodec = field.struct({
 export interface PeerCheck {
   /** Whether the peer has marked copies as truncated since its start. */
   readonly isOutdated: boolean;
-  /** The digest of its topology. Undefined if it runs an earlier release. */
-  readonly digest?: string;
+  /** The digest of its topology. */
+  readonly digest: string;
 }
 
 const INTERVAL_MS = 2_000;
@@ -125,10 +125,8 @@ export class StampExchange {
     const body = yield* suspend<Uint8Array | undefined>((resume) =>
       this.#deps.rpc.request(id, RPC_TOPICS.durable, request, TIMEOUT_MS, resume),
     );
-    if (body === undefined || this.#isStopped) return undefined;
     const response = field.decodeIfValid(responseCodec, body);
-    // An earlier release has no stamps, and responds as to a request for its consent.
-    if (response === undefined) return { isOutdated: false };
+    if (response === undefined || this.#isStopped) return undefined;
     const { yours, mine } = response;
     // The peer vouches only for the stamp in the request, which another exchange may have replaced.
     if (mine !== undefined && this.#peers.get(id) === known) this.#notePeer(id, mine);

@@ -224,8 +224,7 @@ export class Takeover {
     const { followerOf, stamps, digest, shouldContinue } = this.#options;
     const answer = yield* followerOf(id).claim(partitions);
     const peer = answer && (yield* stamps.exchange(id));
-    if (peer === undefined || (peer.digest ?? digest) !== digest || !shouldContinue())
-      return undefined;
+    if (peer === undefined || peer.digest !== digest || !shouldContinue()) return undefined;
     return peer.isOutdated ? yield* followerOf(id).claim(partitions) : answer;
   }
 

@@ -33,7 +33,7 @@ import { initialTopology } from '../../topology/bootstrap.js';
 import { applyChange, type Change, ChangeError } from '../../topology/change.js';
 import { type Member, memberOf, NO_DIGEST, type Topology } from '../../topology/topology.js';
 import { decodeTopology, encodeTopology } from '../../topology/topologyCodec.js';
-import { canRun } from '../../topology/versions.js';
+import { canRun, haveSameVersions } from '../../topology/versions.js';
 import { compareBallots, higherBallot } from '../paxos/ballot.js';
 import {
   handleRequest,
@@ -323,7 +323,8 @@ class MetadataConsensus {
     }
     const isAdmitted = memberOf(current.target, member.id)?.instanceId === member.instanceId;
     // The topology tells a node that is too old or too new why it is rejected.
-    if (isAdmitted || !canRun(member, current)) {
+    // One of this node's release only has to wait until this node has updated its own entry.
+    if (isAdmitted || !(canRun(member, current) || haveSameVersions(member, self))) {
       this.#send(from, { kind: 'learned', topology: current });
     }
     this.propose({ kind: 'admit', member });

@@ -30,7 +30,7 @@ import {
   type Topology,
 } from '../../topology/topology.js';
 import { topologyDigest } from '../../topology/topologyCodec.js';
-import { haveSameVersions } from '../../topology/versions.js';
+import { haveSameVersions, isTooNew } from '../../topology/versions.js';
 import type { Gossip } from '../membership/gossip.js';
 import { isPresent } from '../membership/member.js';
 import { RPC_TOPICS } from '../transport/rpc.js';
@@ -106,6 +106,7 @@ const POLL_EVERY_TICKS = 5;
 const WARN_AFTER_TICKS = 10;
 const WARN_EVERY_TICKS = 300;
 const UNSAVED_REASON = `waiting for the disk to save ${STATE_FILE_NAME}: it is full or slow`;
+const LATE_PEER_MESSAGE = 'a member still runs an earlier release; stop and upgrade it';
 const SECOND_CLUSTER_MESSAGE =
   'a second cluster has the same name and key; clients of the two can hold the same lock';
 
@@ -235,6 +236,7 @@ export class Controller {
       if (before !== undefined) this.metadata.onMemberAlive(member.id);
       const { topology, isAlone } = this.metadata;
       if (topology === undefined || isAlone) this.#exchange.contact(member.id);
+      else if (this.#earlierPeers(topology).includes(member.id)) this.#onEarlierPeer(member.id);
     });
   }
 
@@ -527,8 +529,27 @@ export class Controller {
     if (peer !== undefined) this.metadata.fetchTopology(peer);
   }
 
+  /** The live members with another release, if this node is too new for the cluster version. */
+  #earlierPeers(topology: Topology): string[] {
+    const { gossip } = this.#deps;
+    if (!isTooNew(this.metadata.self, topology)) return [];
+    const others = gossip.members().filter(({ version }) => version !== gossip.self.version);
+    return others
+      .filter((it) => isPresent(it) && memberOf(topology.target, it.id))
+      .map(({ id }) => id);
+  }
+
+  /** A node that a majority has accepted with its release does not give way to a late one. */
+  #onEarlierPeer(peer: string): void {
+    const { topology, self } = this.metadata;
+    const known = topology && memberOf(topology.target, self.id);
+    if (known && haveSameVersions(known, self)) this.#deps.log?.error({ peer }, LATE_PEER_MESSAGE);
+    else this.metadata.requireVersionOf(peer);
+  }
+
   /** Proposes an update if this node has another address, zone, release or durable databases. */
-  #updateOwnEntry({ target }: Topology): void {
+  #updateOwnEntry(topology: Topology): void {
+    const { target } = topology;
     const self = withDurable(this.metadata.self, this.#deps);
     const known = memberOf(target, self.id);
     const keys = ['host', 'port', 'gossipPort', 'clientAddress', 'zone'] as const;
@@ -536,7 +557,9 @@ export class Controller {
     const isSame = keys.every((key) => known[key] === self[key]) && haveSameVersions(known, self);
     // A cluster of one node needs no update for a change of its durable databases alone.
     if (isSame && (known.durable === self.durable || target.members.length === 1)) return;
-    this.metadata.propose({ kind: 'admit', member: self });
+    const earlier = haveSameVersions(known, self) ? [] : this.#earlierPeers(topology);
+    for (const peer of earlier) this.metadata.requireVersionOf(peer);
+    if (earlier.length === 0) this.metadata.propose({ kind: 'admit', member: self });
   }
 
   /** A member that gossip has never seen counts as dead since it was first missed. */

@@ -149,7 +149,7 @@ export function savedNodeName(config: Config): string | undefined {
 }
 
 /** Writes nothing. Returns undefined instead of throwing; the controller's start reports that. */
-export function peekHardState({ dataDir, dataKeys = [] }: Config): HardState | undefined {
+function peekHardState({ dataDir, dataKeys = [] }: Config): HardState | undefined {
   if (dataDir === undefined) return undefined;
   try {
     return decodeHardState(readStateFile(encryptedDevice(new DataKeys(dataKeys)), dataDir));

@@ -17,7 +17,7 @@ import type { Gossip } from '../membership/gossip.js';
 import { APP_STATE_MAX } from '../membership/message.js';
 
 const FILE_NAME = 'cluster.left';
-/** The topic of the list in gossip's application state. Earlier releases pass it on unread. */
+/** The topic of the list in gossip's application state. */
 const TOPIC = 128;
 /** A version grows by a random step, so that concurrent changes of the list seldom tie. */
 const MAX_VERSION_STEP = 2 ** 20;

@@ -14,7 +14,7 @@ import type { Bootstrap } from '../../topology/bootstrap.js';
 import type { Change } from '../../topology/change.js';
 import type { Member, Topology } from '../../topology/topology.js';
 import { decodeTopology, topologyDigest } from '../../topology/topologyCodec.js';
-import { canRun, clusterVersionOf, versionsOf } from '../../topology/versions.js';
+import { canRun, clusterVersionOf, isTooNew, versionsOf } from '../../topology/versions.js';
 import { RPC_TOPICS, type Rpc } from '../transport/rpc.js';
 import { consensusStep } from './consensus.js';
 import {
@@ -100,7 +100,8 @@ export class MetadataService {
     const hardState =
       saved === undefined ? emptyHardState(self.instanceId) : decodeHardState(saved);
     const { current } = hardState;
-    if (current !== undefined && !canRun(self, current)) throw versionError(self, current);
+    if (current !== undefined && !canRun(self, current) && !isTooNew(self, current))
+      throw versionError(self, current);
     this.#state = initialState(self, hardState, bootstrap);
   }
 
@@ -211,7 +212,7 @@ export class MetadataService {
   }
 
   /** Calls `onConfirmed` if `peer` responds that it knows this node's topology or a newer one. */
-  confirmTopology(peer: string, onConfirmed: () => void): void {
+  confirmTopology(peer: string, onConfirmed: (theirs: Topology) => void): void {
     const { current } = this.#state.hardState;
     if (current === undefined || this.#stopped) return;
     const { rpc } = this.#deps;
@@ -219,7 +220,16 @@ export class MetadataService {
     const request = encodeMessage({ kind: 'fetch', cluster, version: version - 1 });
     rpc.request(peer, RPC_TOPICS.metadata, request, RPC_TIMEOUT_MS, (response) => {
       const message = decodeIfValid(messageCodec, response);
-      if (message?.kind === 'learned' && message.topology.cluster === cluster) onConfirmed();
+      if (message?.kind === 'learned' && message.topology.cluster === cluster)
+        onConfirmed(message.topology);
+    });
+  }
+
+  /** Fails if this node is too new for the topology of `peer`. Its own may predate a raise. */
+  requireVersionOf(peer: string): void {
+    this.confirmTopology(peer, (theirs) => {
+      if (!this.#stopped && isTooNew(this.self, theirs))
+        this.#fail(versionError(this.self, theirs));
     });
   }
 

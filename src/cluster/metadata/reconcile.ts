@@ -25,6 +25,7 @@ import {
   ownersIn,
   type Topology,
 } from '../../topology/topology.js';
+import { overdueVersion } from '../../topology/versions.js';
 
 /** A member's state according to gossip. */
 export interface Liveness {
@@ -154,8 +155,10 @@ export function reconcile(
   const standbys = alive.filter(({ id, weight }) => weight === 0 && !isDraining(topology, id));
   const ownerCount = members.filter((member) => member.weight > 0 && !lost.includes(member)).length;
   const copiesInPlace = Math.min(replicas, topology.previous?.replicas ?? replicas);
+  const clusterVersion = overdueVersion(topology);
   return [
     ...demotions(membersOf(topology), copiesInPlace, liveness, nowMs, policy),
     ...replacements(lost, standbys, replicas, ownerCount),
+    ...(clusterVersion === undefined ? [] : [{ kind: 'raiseVersion', clusterVersion } as const]),
   ];
 }

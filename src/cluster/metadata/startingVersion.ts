@@ -1,4 +1,5 @@
 /** The cluster version of a node that has no cluster to take it from. */
+import { SUPPORTED_VERSIONS } from '../../base/clusterVersion.js';
 import type { Config } from '../../config/config.js';
 import { systemDevice } from '../../persistence/disk/device.js';
 import { readSupportedVersion } from '../../persistence/disk/versionFile.js';
@@ -9,5 +10,5 @@ import { readSupportedVersion } from '../../persistence/disk/versionFile.js';
  */
 export function startingVersion({ dataDir, cluster }: Config): number {
   const saved = dataDir === undefined ? undefined : readSupportedVersion(systemDevice, dataDir);
-  return saved ?? cluster.initialVersion;
+  return Math.max(saved ?? cluster.initialVersion, SUPPORTED_VERSIONS.lowest);
 }

@@ -33,7 +33,6 @@ import {
 } from '../repair/batches.js';
 import { isAmong, selectByOwners } from '../repair/keySelection.js';
 import type { RepairClient } from '../repair/repairClient.js';
-import { fenceForMerges } from '../replication/epochFence.js';
 import type { NodeContext } from '../replication/nodeContext.js';
 import { copyItem } from '../replication/partCopy.js';
 import { peekRequest, readReplica } from '../replication/replicaRequests.js';
@@ -250,8 +249,7 @@ export class Cleanup {
     const owners = view.route(key).filter(({ id }) => id !== view.self && view.isAlive(id));
     const copy = { key, item: replica, source: sendLocal, nowMs: clock.nowMs() };
     const copyTo = (id: string): Task<boolean> => {
-      const { sendBatch } = client.storeOf(id);
-      const target = requestSenderOf((it) => sendBatch({ ...it, fence: fenceForMerges(view) }));
+      const target = requestSenderOf(client.storeOf(id).sendBatch);
       return copyItem({ ...copy, target });
     };
     for (const { id } of owners) if (id !== owner.id) runTask(copyTo(id));

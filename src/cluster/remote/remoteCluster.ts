@@ -6,6 +6,7 @@
  *   `Resync` ◀─ the keys that this node holds, from each remote member
  */
 
+import { SUPPORTED_VERSIONS } from '../../base/clusterVersion.js';
 import { ALL_DATABASES } from '../../base/databases.js';
 import { parseHostPort } from '../../base/hosts.js';
 import { sumOf } from '../../base/sum.js';
@@ -15,6 +16,7 @@ import { STATUS } from '../../protocol/status.js';
 import type { FeedReader } from '../../store/feedReader.js';
 import type { Store } from '../../store/store.js';
 import { idsOf, type Member, membersOf, type Topology } from '../../topology/topology.js';
+import { highestCommonVersion } from '../../topology/versions.js';
 import { ClusterView } from '../../topology/view.js';
 import { throttledWarning } from '../discovery/provider.js';
 import { isAmong, selectByOwners } from '../repair/keySelection.js';
@@ -46,7 +48,6 @@ export interface RemoteClusterDeps
   readonly store: ResyncDeps['store'] &
     GapsDeps['store'] &
     Pick<Store, 'highestEvictedVersion' | 'hasEvictedEarly' | 'distrustRemoteCopies'>;
-  readonly onRemoteTopology?: () => void;
   /** The memory for queued writes, over all members. */
   readonly queueBytes: number;
 }
@@ -243,7 +244,8 @@ export class RemoteCluster {
   #onRemoteTopology(topology: Topology): void {
     const { name: remote, log } = this.#deps;
     this.#remoteView.setTopology(topology);
-    this.#deps.onRemoteTopology?.();
+    if (highestCommonVersion(membersOf(topology)) < SUPPORTED_VERSIONS.lowest)
+      log.error({ remote }, 'a remote cluster runs a release that is too old; upgrade it');
     if (this.#isIncompatible)
       log.error({ remote }, 'not replicating to a remote cluster: both must be multi-master');
     this.#syncMembers();

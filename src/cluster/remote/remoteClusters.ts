@@ -15,10 +15,7 @@ import { RemoteCluster, type RemoteClusterDeps, type RemoteReport } from './remo
 /** The dependencies that the replicator provides. */
 export interface ReplicationParts
   extends NodeContext,
-    Pick<
-      RemoteClusterDeps,
-      'store' | 'clocks' | 'credentials' | 'sendLocalBatch' | 'hints' | 'onRemoteTopology'
-    > {
+    Pick<RemoteClusterDeps, 'store' | 'clocks' | 'credentials' | 'sendLocalBatch' | 'hints'> {
   readonly makeLink?: LinkFactory;
 }
 

@@ -264,7 +264,6 @@ export class Resync {
     for (const clearVersion of [remoteClearVersion, store.clearVersions[CLEAR_ALL] ?? 0n])
       lastContact.advance({ clusterId, timeMs: versionTimeMs(clearVersion) });
     if (lastContact.isSeparated(clusterId)) return 'the clusters are separated';
-    // A release that does not know the request withholds nothing.
     const response = yield* ask(send, withholdRequest());
     if (response === undefined || response.status === STATUS.BUSY)
       return 'the remote node withholds outdated keys';

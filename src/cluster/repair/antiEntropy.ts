@@ -170,7 +170,6 @@ export class RepairScheduler {
     const deps: RepairHandlerDeps = {
       ...this.#deps,
       trees: this.#trees,
-      checkpoints: this.#checkpoints,
       forgetting: this.#forgetting,
       onRepairRequested: (peer) => this.schedule(peer),
       onPeriodicRepair: () => this.#joinPeriodicRepair(),

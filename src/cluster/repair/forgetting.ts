@@ -17,13 +17,10 @@
  * The check sees only the keys in memory, but a later start may load evicted ones from the log. So
  * a node that has any remembers the gap, and checks the older keys again after each start.
  */
-import { FEATURES } from '../../base/clusterVersion.js';
 import { all, interrupt, pause, type Task } from '../../base/task.js';
 import { versionTimeMs } from '../../base/versionTime.js';
 import { OFFERS, type Selection, selectsNothing, walk } from '../../pipeline/walk.js';
 import type { Store } from '../../store/store.js';
-import { membersOf } from '../../topology/topology.js';
-import { highestCommonVersion } from '../../topology/versions.js';
 import type { HintBuffer } from '../replication/hints/hintBuffer.js';
 import type { LostWrites } from '../replication/lostWrites.js';
 import type { NodeContext } from '../replication/nodeContext.js';
@@ -43,7 +40,7 @@ import type { RepairClient } from './repairClient.js';
 import type { RepairResult } from './repairMessage.js';
 
 export interface ForgettingDeps extends Omit<NodeContext, 'random'> {
-  readonly client: Pick<RepairClient, 'isConnected' | 'request' | 'requestStatus' | 'storeOf'>;
+  readonly client: Pick<RepairClient, 'isConnected' | 'request' | 'storeOf'>;
   readonly record: RepairRecord;
   readonly sendLocalBatch: SendBatch;
   readonly store: Pick<Store, 'highestEvictedVersion' | 'adoptWatermarks'>;
@@ -117,8 +114,6 @@ export class Forgetting {
     const { view, log, progress, store, lostWrites } = this.#deps;
     const { topology } = view;
     if (topology === undefined || selectsNothing(selection)) return;
-    // Nothing is stored in another form, so this does not wait for a raise of the cluster version.
-    if (highestCommonVersion(membersOf(topology)) < FEATURES.forgetting) return;
     const { evictedFromMs } = (yield* this.#ask(peer, sinceMs)) ?? interrupt();
     if (evictedFromMs === undefined) return;
     const found = yield* this.#findGap(evictedFromMs);
@@ -140,9 +135,7 @@ export class Forgetting {
   *adoptWatermarksOf(source: string): Task {
     const { client, store } = this.#deps;
     const watermarks = yield* client.request<'watermarks'>(source, { kind: 'watermarks' });
-    if (typeof watermarks === 'object') store.adoptWatermarks(watermarks);
-    // A source that ignores this request and answers the next has an earlier release.
-    else yield* client.requestStatus(source);
+    store.adoptWatermarks(typeof watermarks === 'object' ? watermarks : interrupt());
   }
 
   *#ask(id: string, sinceMs: number): Task<Losses | undefined> {

@@ -23,7 +23,6 @@ import {
 } from '../../protocol/wire.js';
 import type { NoticeBuffer } from '../../store/readNotices.js';
 import type { ClusterView } from '../../topology/view.js';
-import { fenceForMerges } from '../replication/epochFence.js';
 import type { ReplicationProgress } from '../shared/replicationProgress.js';
 import { execute, noticeFrame, type SendBatch, selectByStatus } from './batches.js';
 import { RecordFetcher } from './recordFetcher.js';
@@ -139,11 +138,11 @@ export class ReadNotifier {
   }
 
   #fetcherFor(id: string): RecordFetcher {
-    const { view, progress, clock, timers, isConnected, senderTo } = this.#deps;
+    const { progress, clock, timers, isConnected, senderTo } = this.#deps;
     const sendBatch: SendBatch = (batch) => {
       // Charged whether or not the peer has room for them.
       this.#bandwidth.take(batch.frame.length);
-      senderTo(id)({ ...batch, fence: fenceForMerges(view) });
+      senderTo(id)(batch);
     };
     const deps = {
       clock,

@@ -2,7 +2,6 @@
 import type { ClearVersions } from '../../base/databases.js';
 import type { Store } from '../../store/store.js';
 import type { NodeContext } from '../replication/nodeContext.js';
-import type { Checkpoints } from './checkpoints.js';
 import type { Forgetting } from './forgetting.js';
 import type { HashTreeCache } from './hashTreeCache.js';
 import type { RepairKind, RepairRequest, RepairResponse } from './repairMessage.js';
@@ -10,7 +9,6 @@ import type { RepairKind, RepairRequest, RepairResponse } from './repairMessage.
 export interface RepairHandlerDeps extends Pick<NodeContext, 'clock' | 'view' | 'progress'> {
   readonly store: Pick<Store, 'stats' | 'takeCheckpoint' | 'hasEvictedEarly' | 'watermarks'>;
   readonly trees: HashTreeCache;
-  readonly checkpoints: Pick<Checkpoints, 'of'>;
   /** Called when a peer asks this node to repair from it. */
   readonly onRepairRequested: (peer: string) => void;
   /** Called when a peer asks for the tree of a periodic repair. */
@@ -47,7 +45,7 @@ export function handleRepairRequest(
     return {
       run: runId,
       checkpoint: deps.store.takeCheckpoint(deps.clock.nowMs()),
-      knownCheckpoint: deps.checkpoints.of(from, request.run),
+      knownCheckpoint: undefined,
       changeCount: deps.changeCount() >>> 0,
       isRecovering: replicaState.isRecovering,
     };

@@ -32,7 +32,7 @@ const groupCount = field.checked(field.u8, (count) => count <= GROUPS_PER_REQUES
 
 /** The position in this table is the kind on the wire. */
 const REQUESTS = {
-  /** `run` is the sender's. */
+  /** `run` is the sender's. No supported release reads it. */
   status: field.struct({ ...topology, run: field.hex64 }),
   /** The top level of a hash tree, over a mask of partitions or over all. */
   groups: field.struct({ ...tree, mask: field.optional(field.block(SLOTS / 8)) }),
@@ -48,9 +48,8 @@ const REQUESTS = {
   deletionHorizon: field.struct({}),
   clearVersion: field.struct({}),
   keyCount: field.struct(topology),
-  /** Needs the feature `forgetting`. The sender has had all writes up to that Unix time. */
+  /** The sender has had all writes up to that Unix time. */
   losses: field.struct({ sinceMs: field.count }),
-  /** A release that does not know this request ignores it. */
   watermarks: field.struct({}),
 };
 
@@ -59,10 +58,7 @@ const RESULTS = {
     run: field.hex64,
     /** A new checkpoint of the receiver's store. */
     checkpoint: field.u32,
-    /**
-     * The checkpoint of the sender's store up to which the receiver has its keys. Only a demoted
-     * primary of an earlier release reads it, to limit its rollback.
-     */
+    /** No supported release reads it. */
     knownCheckpoint: field.optional(field.u32),
     /** Changes when the store gains or loses an item, or is cleared. */
     changeCount: field.u32,

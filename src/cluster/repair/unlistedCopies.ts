@@ -7,13 +7,10 @@
  * evicts those that it lacks. For a peer that it cannot reach, it records a lost write instead, so
  * that the peer forgets them when it returns (`forgetting.ts`).
  */
-import { FEATURES } from '../../base/clusterVersion.js';
 import { attempt, interrupt, runTask, type Task } from '../../base/task.js';
 import { hasValue, OFFERS, walk } from '../../pipeline/walk.js';
 import { firstRequest } from '../../protocol/requestReader.js';
 import type { Store } from '../../store/store.js';
-import { membersOf } from '../../topology/topology.js';
-import { highestCommonVersion } from '../../topology/versions.js';
 import { incompleteReason } from '../replication/completeness.js';
 import type { LostWrites } from '../replication/lostWrites.js';
 import type { NodeContext } from '../replication/nodeContext.js';
@@ -77,7 +74,6 @@ export class UnlistedCopies {
     if (clientScans === this.#scans) return;
     this.#scans = clientScans;
     if (!store.hasEvictedEarly(clock.nowMs())) return;
-    if (highestCommonVersion(membersOf(view.topology)) < FEATURES.forgetting) return;
     for (const id of view.peerIds) this.#waiting.add(id);
     for (const id of [...earlier, ...this.#lastReplaced]) this.#replaced.add(id);
   }

@@ -56,11 +56,6 @@ export function fenceOf(view: ClusterView, id: number, topologyVersion: number):
   return encodeFence(id, view.self, view.hasPrimaries ? epoch : topologyVersion);
 }
 
-/** Under a strategy with primaries, nodes of earlier releases reject a merge without a fence. */
-export function fenceForMerges(view: ClusterView): Uint8Array | undefined {
-  return view.hasPrimaries ? fenceOf(view, 0, 0) : undefined;
-}
-
 /** Like `fenceOf`, for frames whose responses no client waits for. The caller sets the id. */
 export function unhurriedFenceOf(view: ClusterView, topologyVersion: number): Uint8Array {
   const fence = Uint8Array.from(fenceOf(view, 0, topologyVersion));

@@ -4,8 +4,6 @@ import type { ResponseReader } from '../../protocol/responseReader.js';
 export interface RequestBatch {
   /** Whole requests, at least one, that fit a frame. Their ids are replaced. */
   readonly frame: Uint8Array;
-  /** The prefix of its frame, such as the fence of `fenceForMerges`. */
-  readonly fence?: Uint8Array | undefined;
   /** On the monotonic clock. */
   readonly deadlineMs: number;
   /** See `PendingRequest`. */

@@ -8,7 +8,6 @@ import { join } from 'node:path';
 import {
   LATEST_FILE_CHANGE,
   SUPPORTED_VERSIONS,
-  supports,
   unsupportedVersionError,
 } from '../../base/clusterVersion.js';
 import { InputError } from '../../base/errors.js';
@@ -26,13 +25,14 @@ export function readSupportedVersion(device: Device, folder: string): number | u
     );
   }
   const version = Number(line);
-  if (supports(SUPPORTED_VERSIONS, version)) return version;
+  if (version <= SUPPORTED_VERSIONS.highest) return version;
   throw unsupportedVersionError(`the data directory ${folder}`, version);
 }
 
 /**
  * A node that joins a cluster of a lower version takes that one, so that it can be rolled back with
  * the others. Its files keep their formats, though, so it stays at the version that they need.
+ * This release writes the formats of its lowest version even in a cluster that is still below it.
  */
 export function recordVersion(
   device: Device,
@@ -41,6 +41,6 @@ export function recordVersion(
   latestFileChange = LATEST_FILE_CHANGE,
 ): void {
   const saved = readSupportedVersion(device, folder) ?? 0;
-  const needed = Math.max(version, Math.min(saved, latestFileChange));
+  const needed = Math.max(version, SUPPORTED_VERSIONS.lowest, Math.min(saved, latestFileChange));
   if (needed !== saved) writeLine(device, folder, VERSION_FILE, String(needed));
 }

@@ -16,7 +16,6 @@ import type { RecordCursor } from '../../persistence/format/record.js';
 import { RequestReader } from '../../protocol/requestReader.js';
 import { STATUS } from '../../protocol/status.js';
 import type { Member } from '../../topology/topology.js';
-import { hasFeature } from '../../topology/versions.js';
 
 export interface MergeForwardingDeps extends Pick<ReplicaAccess, 'view' | 'clock' | 'timers'> {
   readonly forwarder: Pick<Forwarder, 'canReach' | 'request'>;
@@ -38,7 +37,7 @@ export function mayOutliveDelete(
   { view, clock }: MergeForwardingDeps,
   record: RecordCursor,
 ): boolean {
-  if (view.topology === undefined || !hasFeature(view.topology, 'purgedHistory')) return false;
+  if (view.topology === undefined) return false;
   const isOld = versionTimeMs(record.version()) + TOMBSTONE_GRACE_MS <= clock.nowMs();
   return isOld && !view.isDurable(record.key());
 }

@@ -1,10 +1,10 @@
-/** A rolling upgrade under load from the real previous release, with a rollback on the way. */
+/** A rolling upgrade under load from the real previous release, a rollback, and a raise. */
 
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { setTimeout as wait } from 'node:timers/promises';
 import { pathToFileURL } from 'node:url';
-import { beforeAll, expect, it, onTestFinished } from 'vitest';
+import { beforeAll, expect, it, onTestFinished, vi } from 'vitest';
 import { SUPPORTED_VERSIONS } from '../../../src/base/clusterVersion.js';
 import { connect } from '../../../src/client/index.js';
 import type { StatusDocument } from '../../../src/protocol/http/clusterDocuments.js';
@@ -24,12 +24,11 @@ import { fingerprint } from './support/fingerprint.js';
 type Build = 'earlier' | 'current';
 type Step = readonly [node: number, Build, NodeJS.Signals];
 
-const STEPS: readonly Step[] = [
-  [0, 'current', 'SIGTERM'],
-  [1, 'current', 'SIGTERM'],
+const UPGRADE: readonly Step[] = [0, 1, 2].map((n) => [n, 'current', 'SIGTERM']);
+const ROLLBACK: readonly Step[] = [
   [1, 'earlier', 'SIGKILL'],
-  [2, 'current', 'SIGTERM'],
-  [1, 'current', 'SIGTERM'],
+  [2, 'earlier', 'SIGTERM'],
+  [0, 'earlier', 'SIGTERM'],
 ];
 /** Acknowledged by each writer, after each step. */
 const WRITES_PER_STEP = bySet({ ci: 3, nightly: 30 });
@@ -37,6 +36,7 @@ const PAUSE_MS = bySet({ ci: 100, nightly: 20 });
 const READERS = 32;
 const CURRENT_VERSION = SUPPORTED_VERSIONS.highest;
 const EARLIER_VERSION = PREVIOUS_RELEASE.clusterVersion;
+const CAN_RAISE = CURRENT_VERSION > EARLIER_VERSION;
 const QUORUM = { 'orlop-level': 'quorum' };
 /** The path, query and headers of each kind of write that an upgrade must not lose. */
 const KEYSPACES = [
@@ -190,26 +190,33 @@ it('upgrades, rolls back and raises the version without losing a write', async (
   const contents = await readContents({ server: cluster.at(0), connect: connectEarlier });
   const load = new Load(cluster);
   await load.expectProgress();
+  await cluster.waitUntilRecovered();
 
-  for (const [n, build, signal] of STEPS) {
-    await cluster.waitUntilReady();
-    await cluster.waitUntilRecovered();
+  const take = async ([n, build, signal]: Step): Promise<void> => {
     await cluster.at(n).stop(signal);
     builds[n] = build;
     await cluster.launch(n);
     await expectVersions(cluster, EARLIER_VERSION, highest());
     const refusal = { status: 409, text: expect.stringContaining('needs another release') };
-    if (builds.includes('earlier')) expect(await raise(cluster.at(0), {})).toEqual(refusal);
+    if (CAN_RAISE && builds.includes('earlier'))
+      expect(await raise(cluster.at(0), { version: CURRENT_VERSION })).toEqual(refusal);
     await load.expectProgress();
-  }
+    await cluster.waitUntilReady();
+    await cluster.waitUntilRecovered();
+  };
+  for (const step of [...UPGRADE, ...ROLLBACK]) await take(step);
+  // On a starved machine a node can lose its lease for a moment. Only an error is retried.
+  const read = () => readContents({ server: cluster.at(1), connect });
+  expect(await vi.waitFor(read, { timeout: 60_000, interval: 500 })).toEqual(contents);
+  for (const step of UPGRADE) await take(step);
 
   const [a, b, c] = cluster.abc;
   const status = await orlop(['cluster', 'status', '--url', b.url, '--timeout', '60s']);
-  expect(status.stdout).toMatch(`raise-version" raises it to ${CURRENT_VERSION}`);
+  expect(status.stdout.includes(`raise-version" raises it to ${CURRENT_VERSION}`)).toBe(CAN_RAISE);
   await runEarlier(b, 'cluster', 'raise-version');
   await expectVersions(cluster, CURRENT_VERSION, highest());
   expect(await fetchMetric(c, 'orlop_cluster_version')).toBe(CURRENT_VERSION);
-  expect((await raise(a, { version: EARLIER_VERSION })).text).toMatch('cannot be lowered');
+  expect((await raise(a, { version: CURRENT_VERSION - 1 })).text).toMatch('cannot be lowered');
   await load.expectProgress();
   await load.stop();
   expect(await load.findLostWrites()).toEqual([]);
@@ -221,23 +228,31 @@ it('upgrades, rolls back and raises the version without losing a write', async (
 
   await cluster.stop();
   expect(readFileSync(join(temp.root, 'c', 'VERSION'), 'utf8')).toBe(`${CURRENT_VERSION}\n`);
-  await expectRefusal(join(temp.root, 'c'));
+  if (CAN_RAISE) await expectRefusal(join(temp.root, 'c'));
 });
 
-it('does not roll into an older cluster, and leaves its directory alone @nightly', async () => {
-  let main: string | undefined = await buildRelease('e2cd034e');
-  const flags = (name: string) => ['--data-dir', join(temp.root, name)];
+it('does not roll into a cluster until its version is raised', async () => {
+  let main: string | undefined = earlier;
+  const version = ['--initial-cluster-version', `${SUPPORTED_VERSIONS.lowest - 1}`];
+  const flags = (name: string) => ['--data-dir', join(temp.root, name), ...(main ? version : [])];
   const cluster = await TestCluster.start(flags, 3, { main: () => main });
+  await runEarlier(cluster.at(0), 'set', 'greeting', 'hello', '--level', 'all');
   await cluster.at(0).stop();
-  const before = fingerprint(join(temp.root, 'a'));
   main = undefined;
-  const refusal = /too new for the node [bc], .* Stop all nodes/;
-  await expect(cluster.launch(0)).rejects.toThrow(refusal);
-  expect(fingerprint(join(temp.root, 'a'))).toEqual(before);
   const seed = ['--join', `127.0.0.1:${cluster.ports[1]}`];
-  const empty = await startTemporaryServer({ flags: seed, skipReadiness: true });
-  expect(await empty.exited).toMatchObject({ code: 2 });
-  expect(empty.output()).toMatch(refusal);
+  const same = [...seed, ...flags('a'), '--name', 'a'];
+  const refused = await startTemporaryServer({ flags: same, skipReadiness: true });
+  expect(await refused.exited).toMatchObject({ code: 2 });
+  expect(refused.output()).toMatch(/too new for the cluster .* "orlop cluster raise-version"/);
+  await runEarlier(cluster.at(1), 'cluster', 'raise-version');
+  await cluster.launch(0);
+  await expectVersions(cluster, EARLIER_VERSION, [
+    CURRENT_VERSION,
+    EARLIER_VERSION,
+    EARLIER_VERSION,
+  ]);
+  await cluster.waitUntilReady();
+  expect(await runEarlier(cluster.at(0), 'get', 'greeting')).toMatch('hello');
 });
 
 it('keeps the version of a node without gossip until it is raised', async () => {

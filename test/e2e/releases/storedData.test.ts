@@ -7,6 +7,7 @@ import { randomBytes } from 'node:crypto';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it, vi } from 'vitest';
+import { SUPPORTED_VERSIONS } from '../../../src/base/clusterVersion.js';
 import { packageFile } from '../../../src/base/packageRoot.js';
 import { connect } from '../../../src/client/index.js';
 import { readKeyFile } from '../../../src/config/keys.js';
@@ -17,6 +18,7 @@ import { readHeader } from '../../../src/persistence/format/manifestCheck.js';
 import { STORED_RELEASES } from '../../support/releases.js';
 import { tempDir } from '../../support/tempDir.js';
 import { orlop } from '../support/cli.js';
+import { fetchMetric } from '../support/documents.js';
 import type { TestServer } from '../support/server.js';
 import { startTemporaryServer } from '../support/temporaryServer.js';
 import { TestCluster } from '../support/testCluster.js';
@@ -81,7 +83,8 @@ describe.each(STORED_RELEASES)('the release %s', (release) => {
     }
   });
 
-  const mark = release === STORED_RELEASES.at(-1) ? '' : ' @nightly';
+  // The cluster of bc885c9a has a version that this release must raise.
+  const mark = [STORED_RELEASES.at(-1), 'bc885c9a'].includes(release) ? '' : ' @nightly';
   it(`has its cluster opened, with every write of any durable copy${mark}`, async () => {
     const { folder, expected } = unpack(release);
     const key = rotateKey(folder);
@@ -102,6 +105,8 @@ describe.each(STORED_RELEASES)('the release %s', (release) => {
       expect(await vi.waitFor(read, { timeout: 30_000, interval: 500 })).toEqual(expected.cluster);
     };
     await startAndRead(0);
+    const version = () => fetchMetric(cluster.at(0), 'orlop_cluster_version');
+    await expect.poll(version).toBeGreaterThanOrEqual(SUPPORTED_VERSIONS.lowest);
     for (const name of MEMBERS) await waitUntilCompacted(folder, name);
     await cluster.stop('SIGTERM');
     await startAndRead(2);

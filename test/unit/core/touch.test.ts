@@ -38,17 +38,6 @@ describeBuilds('touch', (open) => {
     expect(rig.set('key', 'other', { version: overwritten }).status).toBe(STATUS.VERSION_MISMATCH);
   });
 
-  test('beside an earlier release stays below that release’s next write', () => {
-    const rig = open({ feedBytes: 1024 * 1024 });
-    rig.store.publish(true, 'peers');
-    rig.store.setCountsTouches(true);
-    const { version = 0n } = rig.set('key', 'old');
-    rig.nowMs += 60_000;
-    rig.call({ op: OP.TOUCH, key: 'key', ttlMs: 1000 });
-    rig.call({ op: OP.MERGE, key: 'key', value: 'new', version: version + 1024n });
-    expect(rig.get('key')).toBe('new');
-  });
-
   test('of a durable key loses to any later write of a remote cluster', () => {
     const quotas = [{ database: 0, bytes: 1024 * 1024, mode: 'noeviction' as const }];
     const rig = open({ feedBytes: 1024 * 1024, quotas });

@@ -12,7 +12,7 @@
  *   request   key: the holder's id, or none for all that are in sync and share keys with the writer
  *             VERSION: the run id of the writer
  *   response  OK, TIMEOUT if the answer is not known after a short wait, or NOT_FOUND if the run
- *             has ended | VERSION: the writer's topology version, which older releases leave out
+ *             has ended | VERSION: the writer's topology version
  *
  * `statusOf` asks whether this node has reached a watermark. It finds that out from the writer
  * (`watermarkCheck.ts`) and remembers the result, which stays true. A writer *announces* its

@@ -39,7 +39,8 @@ class Releases {
     };
     host.crash(false);
     this.exits.delete(id);
-    this.#nodes.set(id, startMetadataNode(host, { join, versions, onFailure }));
+    const release = `0.${versions.highest}.0`;
+    this.#nodes.set(id, startMetadataNode(host, { join, versions, release, onFailure }));
   }
 
   settle(): void {
@@ -145,6 +146,40 @@ describe('the cluster version', () => {
       expect(memberOf(cluster.topology().target, 'c')?.versions).toEqual(isRaised ? NEW : OLD);
     },
   );
+});
+
+describe('a release that is too new for the cluster version', () => {
+  const TOO_NEW = /too new for the cluster sim.* version 1.*raise-version.*stop all nodes/;
+
+  test('is not rolled in, until the version is raised in its absence', () => {
+    const cluster = new Releases([OLD, OLD, OLD]);
+    for (const id of 'abc') cluster.start(id, NEW);
+    cluster.settle();
+    const before = memberOf(cluster.topology().target, 'c')?.versions;
+    cluster.start('c', NEWER);
+    cluster.settle();
+    expect([...cluster.exits]).toEqual([['c', expect.stringMatching(TOO_NEW)]]);
+    expect(memberOf(cluster.topology().target, 'c')?.versions).toEqual(before);
+    cluster.raise();
+    cluster.settle();
+    cluster.start('c', NEWER);
+    cluster.settle();
+    expect([cluster.exits.size, cluster.versions]).toEqual([0, [2, 2, 2]]);
+  });
+
+  test.each([1, 2, 3])('takes over a stopped cluster, and raises its version (seed %i)', (seed) => {
+    const cluster = new Releases([OLD, OLD, OLD], seed);
+    cluster.world.host('c').crash(false);
+    for (const id of 'abd') cluster.start(id, NEWER);
+    cluster.settle();
+    expect([cluster.members, cluster.versions]).toEqual(['abcd', [1, 1, 1]]);
+    // A member that was forgotten in the upgrade stops none of the others.
+    cluster.start('c', OLD);
+    cluster.settle();
+    cluster.start('c', NEWER);
+    cluster.settle();
+    expect([cluster.exits.size, cluster.versions]).toEqual([0, [2, 2, 2]]);
+  });
 });
 
 test.each([

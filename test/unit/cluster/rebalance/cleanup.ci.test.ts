@@ -62,10 +62,8 @@ class Pair {
           send: () => expect.fail('all requests to an owner go in batches'),
           sendBatch: (batch) => {
             this.onRequest();
-            // With primaries, owners of earlier releases accept a merge only behind a fence.
             const isMerge = batch.frame[REQUEST_OPCODE_AT] === OP.MERGE;
-            const lacksFence = this.view.hasPrimaries && batch.fence === undefined;
-            const isRefused = isMerge && (lacksFence || this.refusesMerges);
+            const isRefused = isMerge && this.refusesMerges;
             if (this.reachable && !isRefused) batchSenderFor(this.b)(batch);
             else systemTimers.soon(() => batch.done(false));
           },
@@ -232,7 +230,7 @@ describe('Cleanup', () => {
     },
   );
 
-  test('hands keys over to a primary behind a fence', async () => {
+  test('hands keys over to a primary', async () => {
     const pair = new Pair();
     pair.view.setTopology({ ...topologyOf(2, ['a', 'b']), strategy: 'primary-replica' });
     await pair.until(() => pair.held(pair.a).size === pair.owned.length);
