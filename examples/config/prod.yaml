@@ -174,7 +174,7 @@ fsync: everysec
 # strong-memory: 64mb
 
 # The cluster version of a new cluster. Default: the highest that this release supports.
-# initial-cluster-version: 1
+# initial-cluster-version: 3
 
 # How long a node may be silent without being declared dead. Raise it on machines that stall.
 # failure-timeout: 2s

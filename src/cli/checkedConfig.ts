@@ -1,7 +1,7 @@
 /** The checks that `serve`, `dev` and `config --check` make of a configuration before its use. */
 import { systemClock } from '../base/clock.js';
 import type { Config } from '../config/config.js';
-import { readFile } from '../config/readFile.js';
+import { readFile, readPemFile } from '../config/readFile.js';
 import { toJwtConfig } from '../config/securitySettings.js';
 import { toTlsConfig } from '../config/tlsSettings.js';
 import type { Rule } from '../config/validation.js';
@@ -22,7 +22,7 @@ const FILE_RULES: readonly Rule[] = [
   // The previous rule reaches the firewall file, which may name roles, only if the users are valid.
   ({ 'firewall-file': file }) => file && parseFirewallFile(readFile(file, 'firewall file'), file),
   (values) => loadPolicy({ jwt: toJwtConfig(values) }),
-  ({ 'consul-ca': file }) => file && readFile(file, 'Consul CA file'),
+  ({ 'consul-ca': file }) => file && readPemFile(file, 'Consul CA file'),
 ];
 
 /** Throws one `InputError` with all problems of the settings and of the files that they name. */

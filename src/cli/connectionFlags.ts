@@ -5,7 +5,7 @@ import { DATABASE_RULE, DATABASES, isDatabase } from '../base/databases.js';
 import { parseDurationWithUnit } from '../base/durations.js';
 import { InputError } from '../base/errors.js';
 import type { TlsOptions } from '../client/options.js';
-import { readFile, readTokenFile } from '../config/readFile.js';
+import { readPemFile, readTokenFile } from '../config/readFile.js';
 import { CONSISTENCY_LEVELS, type ConsistencyLevel } from '../protocol/consistencyLevel.js';
 import type { CliCommand, Context, Shell } from './context.js';
 import { DEFAULT_TLS_URL, DEFAULT_URL, withTls } from './nodeAddress.js';
@@ -59,7 +59,9 @@ export function addConnectionFlags(command: CliCommand): CliCommand {
     .option('--tls-ca <file>', "PEM file with the nodes' authorities [ORLOP_CLIENT_TLS_CA]")
     .option('--tls-cert <file>', 'PEM file with a client certificate [ORLOP_CLIENT_TLS_CERT]')
     .option('--tls-key <file>', 'PEM file with its private key [ORLOP_CLIENT_TLS_KEY]')
-    .option('--timeout <time>', 'how long to wait for a response', '5s')
+    .addOverridableOption(
+      new Option('--timeout <time>', 'how long to wait for a response').default('5s'),
+    )
     .option('--json', 'print JSON');
 }
 
@@ -116,7 +118,7 @@ function resolveTls(shell: ClientShell): TlsOptions | undefined {
   const { flags } = shell;
   const read = (flag: string | undefined, name: string): string | undefined => {
     const path = flag ?? variable(shell, `ORLOP_CLIENT_TLS_${name.toUpperCase()}`);
-    return path === undefined ? undefined : readFile(path, `--tls-${name} file`);
+    return path === undefined ? undefined : readPemFile(path, `--tls-${name} file`);
   };
   const ca = read(flags.tlsCa, 'ca');
   const cert = read(flags.tlsCert, 'cert');

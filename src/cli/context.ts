@@ -1,7 +1,7 @@
 /** The process environment of a command. It is injected by `main.ts`, so that tests can fake it. */
 import { once } from 'node:events';
 import type { Readable, Writable } from 'node:stream';
-import { Command } from 'commander';
+import { Command, type Option } from 'commander';
 import type { Config } from '../config/config.js';
 import { EXIT } from './exitCodes.js';
 import { escapeControls, jsonText } from './formatValue.js';
@@ -46,6 +46,11 @@ export interface Shell<Flags = unknown> extends Context {
   readonly setExitCode: (code: number) => void;
 }
 
+/** The parser of a flag that may be given several times. */
+export function append(value: string, earlier: readonly string[] = []): string[] {
+  return [...earlier, value];
+}
+
 /** A command that gives a `Shell` to its handler, as do its subcommands. */
 export class CliCommand extends Command {
   readonly #shell: Shell;
@@ -57,6 +62,29 @@ export class CliCommand extends Command {
 
   override createCommand(name: string): CliCommand {
     return new CliCommand(name, this.#shell);
+  }
+
+  /**
+   * Refuses an empty value, as from an unset variable of the shell, which would select everything
+   * or nothing. Also refuses a second value, unless the flag's parser collects them: Commander would
+   * drop the first.
+   */
+  override addOption(option: Option): this {
+    let first: string | undefined;
+    if (option.required) {
+      this.on(`option:${option.name()}`, (value: string) => {
+        first ??= value;
+        if (value === '') this.error(`error: ${option.long} has an empty value`);
+        if (value !== first && option.parseArg !== append)
+          this.error(`error: ${option.long} is given twice, but takes only one value`);
+      });
+    }
+    return super.addOption(option);
+  }
+
+  /** Adds a flag whose last value counts, so that a user can override that of a wrapper script. */
+  addOverridableOption(option: Option): this {
+    return super.addOption(option);
   }
 
   /** `args` are the positional arguments. */

@@ -1,20 +1,14 @@
 /** Counts the keys that a cluster evicts while it is being loaded. */
 import { text } from 'node:stream/consumers';
-import {
-  EVICTIONS_PATH,
-  evictedBetween,
-  evictionsIn,
-  UNKNOWN_EVICTIONS_NOTE,
-} from '../protocol/http/omissions.js';
+import { EVICTIONS_PATH, evictedBetween, evictionsIn } from '../protocol/http/omissions.js';
 import type { ClientShell } from './connectionFlags.js';
-import { warn } from './context.js';
 import { streamFromNode } from './nodeHttp.js';
 
-/** Runs `load`, and resolves to the copies evicted meanwhile. Warns if that is unknown. */
+/** Runs `load`, and resolves to the copies evicted meanwhile, or to undefined if that is unknown. */
 export async function countEvictions(
   shell: ClientShell,
   load: () => Promise<unknown>,
-): Promise<number> {
+): Promise<number | undefined> {
   const read = () =>
     streamFromNode(EVICTIONS_PATH, shell)
       .then(text)
@@ -22,7 +16,5 @@ export async function countEvictions(
       .catch(() => undefined);
   const before = await read();
   await load();
-  const evicted = evictedBetween(before, before && (await read()));
-  if (evicted === undefined) warn(shell, UNKNOWN_EVICTIONS_NOTE);
-  return evicted ?? 0;
+  return evictedBetween(before, before && (await read()));
 }

@@ -15,3 +15,11 @@ export async function readInput(
   if (file !== undefined) return readFileSync(file);
   return argument === '-' ? buffer(stdin) : Buffer.from(argument ?? '');
 }
+
+const BYTE_ORDER_MARK = Buffer.from('\ufeff');
+
+/** For JSON and scripts, of which the mark that an editor has added is no part. */
+export function withoutByteOrderMark(bytes: Buffer): Buffer {
+  const { length } = BYTE_ORDER_MARK;
+  return BYTE_ORDER_MARK.equals(bytes.subarray(0, length)) ? bytes.subarray(length) : bytes;
+}

@@ -24,11 +24,19 @@ function settingHelp(name: SettingName, defaults: ReadonlyMap<string, string>): 
   return `${help}${omitDefault ? '' : ` (default: ${defaultText})`} [${environmentVariable(name)}]`;
 }
 
+/** A second file of users or rules, or a second issuer, is meant to add to the first. */
+function isMistakenForList(name: SettingName): boolean {
+  const { placeholder, isRepeatable } = getSetting(name);
+  return !isRepeatable && (placeholder === 'file' || name.startsWith('jwt-'));
+}
+
 function settingOption(name: SettingName): Option {
   const { placeholder, isSwitch, isRepeatable } = getSetting(name);
   const option = new Option(`--${name} ${isSwitch ? `[${placeholder}]` : `<${placeholder}>`}`);
   if (isRepeatable)
-    option.argParser((value, before?: string) => (before ? `${before},${value}` : value));
+    option.argParser((value, before?: string) =>
+      before === undefined ? value : `${before},${value}`,
+    );
   return isSwitch ? option.preset('true') : option;
 }
 
@@ -36,7 +44,11 @@ export function addSettingFlags(command: CliCommand): CliCommand {
   // Added first, so that the help shows the command's own flags before the topics.
   command.option('--config <file>', 'YAML configuration file [ORLOP_CONFIG]');
   for (const { title, names } of SETTING_TOPICS) {
-    for (const name of names) command.addOption(settingOption(name).helpGroup(`${title}:`));
+    for (const name of names) {
+      const option = settingOption(name).helpGroup(`${title}:`);
+      if (isMistakenForList(name)) command.addOption(option);
+      else command.addOverridableOption(option);
+    }
   }
   // Computed lazily, because only the help needs them.
   let defaults: ReadonlyMap<string, string> | undefined;

@@ -65,6 +65,7 @@ export const clusterSettings = {
   }),
   join: setting(seedsField, 'addresses', {
     help: 'seed nodes as HOST:GOSSIP_PORT,…; may include this node',
+    isRepeatable: true,
   }),
   'join-file': fileSetting('file listing seed nodes; reloaded when it changes'),
   'join-dns': setting(dnsServerField, 'server', {
@@ -167,6 +168,7 @@ export const clusterSettings = {
   }),
   'cluster-key': setting(keysField, 'key', {
     help: 'key that encrypts traffic between nodes; prefer ORLOP_CLUSTER_KEY',
+    isRepeatable: true,
     secret: true,
   }),
   'cluster-key-file': fileSetting('file with one cluster key per line; reloaded when it changes'),

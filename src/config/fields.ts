@@ -36,7 +36,7 @@ export interface Setting<Value> {
   readonly isDynamic?: true;
   /** The flag may be given without a value, which means `true`. */
   readonly isSwitch?: true;
-  /** The flag may be given several times. Its values are joined with commas. */
+  /** It has several values, separated by commas. They may also be a YAML list, or several flags. */
   readonly isRepeatable?: true;
 }
 
@@ -169,7 +169,9 @@ export const httpUrlField = checkedText(
   'must be an http:// or https:// URL without credentials or a query',
 );
 
-/** Also accepts empty text, with which a setting that a lower layer gives is switched off. */
+export const NONE = 'none';
+
+/** Also accepts `none`, with which a setting that a lower layer gives is switched off. */
 export function orNone<Value>(schema: z.ZodType<Value>) {
-  return z.preprocess((raw) => (raw === '' ? undefined : raw), schema.optional());
+  return z.preprocess((raw) => (lowerCase(raw) === NONE ? undefined : raw), schema.optional());
 }

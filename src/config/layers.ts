@@ -8,8 +8,15 @@ import type * as Yaml from 'yaml';
 import { InputError, messageOf } from '../base/errors.js';
 import { didYouMean } from '../base/suggestion.js';
 import type { Origin } from './config.js';
+import { NONE } from './fields.js';
 import { readFile } from './readFile.js';
-import { SETTING_NAMES, type SettingName, type Values } from './settings.js';
+import {
+  getSetting,
+  isOffByDefault,
+  SETTING_NAMES,
+  type SettingName,
+  type Values,
+} from './settings.js';
 import { type Environment, expandVariables } from './variables.js';
 
 /** A setting's value before validation. */
@@ -18,10 +25,28 @@ export interface RawSetting {
   readonly origin: Origin;
   /** The reason why the value is unusable. It is reported only if no other layer overrides it. */
   readonly problem?: string;
+  /** The source names the setting, but gives it no value. */
+  readonly isEmpty?: true;
 }
 
 /** The settings given by one source, by name. */
 export type Layer = ReadonlyMap<string, RawSetting>;
+
+/**
+ * The settings of `upper`, and the others of `lower`. An empty one overrides nothing, and gives way
+ * to the other form of a secret. It stays as a problem only if it would turn something off.
+ */
+export function mergeLayers(lower: Layer, upper: Layer): Layer {
+  const given = [...lower, ...upper].filter(([, { isEmpty }]) => !isEmpty);
+  const stemOf = (name: string): string => name.replace(/-file$/, '');
+  const isMissed = ([name]: readonly [string, RawSetting]): boolean =>
+    isOffByDefault(name as SettingName) && !given.some(([it]) => stemOf(it) === stemOf(name));
+  return new Map([...[...lower, ...upper].filter(isMissed), ...given]);
+}
+
+function emptySetting(origin: Origin, advice: string): RawSetting {
+  return { value: undefined, origin, isEmpty: true, problem: `has no value; ${advice}` };
+}
 
 type CamelCase<Name extends string> = Name extends `${infer First}-${infer Rest}`
   ? `${First}${Capitalize<CamelCase<Rest>>}`
@@ -96,7 +121,7 @@ export function environmentVariable(name: string): string {
 }
 
 function isSettingVariable(name: string, value: string): boolean {
-  if (!name.startsWith(PREFIX) || value === '' || NON_SETTINGS.has(name)) return false;
+  if (!name.startsWith(PREFIX) || NON_SETTINGS.has(name)) return false;
   if (NON_SETTING_PREFIXES.some((prefix) => name.startsWith(prefix))) return false;
   return !isServiceLink(name, value);
 }
@@ -108,12 +133,16 @@ export function environmentLayer(environment: Environment, problems: string[]): 
     if (value === undefined || !isSettingVariable(variable, value)) continue;
     const name = names.get(variable);
     if (name === undefined) {
+      if (value === '') continue;
       const hint = didYouMean(variable, [...names.keys(), ...NON_SETTINGS]);
       problems.push(`unknown environment variable ${variable}${hint}`);
       continue;
     }
-    const label = `environment ${variable}`;
-    layer.set(name, { value, origin: { kind: 'environment', label } });
+    const origin = { kind: 'environment', label: `environment ${variable}` } as const;
+    layer.set(
+      name,
+      value === '' ? emptySetting(origin, 'give one, or unset it') : { value, origin },
+    );
   }
   return layer;
 }
@@ -154,10 +183,27 @@ function describeKey(key: string, index: number): string {
   return /^[\w-]{1,30}$/.test(key) ? `"${key}"` : `number ${index + 1}`;
 }
 
-function expanded(value: unknown, origin: Origin, environment: Environment): RawSetting {
-  if (typeof value !== 'string') return { value, origin };
+/** The text that a flag would have for a YAML list. Throws `InputError`. */
+function joinList(items: readonly unknown[], environment: Environment): string {
+  const texts = items.map((it) => (typeof it === 'string' ? expandVariables(it, environment) : ''));
+  const at = texts.findIndex((text) => text.trim() === '');
+  if (at >= 0) throw new InputError(`item ${at + 1} of the list is empty, or is not text`);
+  return texts.map((text) => text.trim()).join();
+}
+
+function fileSetting(name: SettingName, given: unknown, origin: Origin, environment: Environment) {
+  if (given === null)
+    return emptySetting(origin, 'remove the line, or quote a value that starts with # or &');
+  const { isRepeatable, schema } = getSetting(name);
   try {
-    return { value: expandVariables(value, environment), origin };
+    if (typeof given === 'string') return { value: expandVariables(given, environment), origin };
+    if (!Array.isArray(given) || !isRepeatable) return { value: given, origin };
+    if (given.length > 0) return { value: joinList(given, environment), origin };
+    const { success, data } = schema.safeParse(NONE);
+    // A list of names would take the word for one of them.
+    return success && data !== NONE
+      ? { value: NONE, origin }
+      : emptySetting(origin, 'remove the line');
   } catch (error) {
     return { value: undefined, origin, problem: messageOf(error) };
   }
@@ -172,7 +218,7 @@ export function fileLayer(path: string, environment: Environment, problems: stri
     if (!SETTING_NAMES.some((name) => name === key)) {
       const hint = didYouMean(key, SETTING_NAMES);
       problems.push(`unknown key ${describeKey(key, index)} in ${path}${hint}`);
-    } else if (value !== null) layer.set(key, expanded(value, origin, environment));
+    } else layer.set(key, fileSetting(key as SettingName, value, origin, environment));
   }
   return layer;
 }

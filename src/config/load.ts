@@ -19,6 +19,7 @@ import {
   fileLayer,
   flagLayer,
   type Layer,
+  mergeLayers,
   type RawSetting,
 } from './layers.js';
 import { toLogOutputs } from './logSettings.js';
@@ -75,9 +76,10 @@ function readLayers(sources: ConfigSources, problems: string[]): Layer {
   const environment = sources.environment ?? {};
   const path = sources.file ?? environment.ORLOP_CONFIG;
   const flags = flagLayer(sources.flags ?? {}, problems);
-  const overrides = new Map([...environmentLayer(environment, problems), ...flags]);
+  const overrides = mergeLayers(environmentLayer(environment, problems), flags);
+  if (path === '') problems.push('ORLOP_CONFIG is empty; give it a path, or unset it');
   try {
-    return new Map([...(path ? fileLayer(path, environment, problems) : []), ...overrides]);
+    return mergeLayers(path ? fileLayer(path, environment, problems) : new Map(), overrides);
   } catch (error) {
     // Without the file, no rule can be judged, but the other layers' names and values can.
     runAll([
@@ -273,7 +275,7 @@ function toConfig(values: Values, budget: ProcessBudget): Omit<Config, 'settings
     drainMs: values['drain-timeout'],
     slowlogThresholdMs: values['slowlog-threshold'],
     keyspaceEvents: values['notify-keyspace-events'],
-    corsOrigins: values['cors-origins']?.split(','),
+    corsOrigins: values['cors-origins']?.split(/\s*,\s*/),
     logLevel: values['log-level'],
     logFormat: values['log-format'],
     logOutputs: toLogOutputs(values),

@@ -13,10 +13,27 @@ export function readTokenFile(path: string): string {
   return readFile(path, 'token file').trim();
 }
 
-/** Reads a text file. Throws `InputError`, which refers to the file by `description`. */
+/** Reads a PEM file. Node would take an empty one for its own list of authorities. */
+export function readPemFile(path: string, description: string): string {
+  const text = readFile(path, description);
+  if (text.trim() !== '') return text;
+  throw new InputError(`the ${description} ${path} is empty`);
+}
+
+/**
+ * Reads a text file, without its byte order mark and with LF for all line ends. Throws
+ * `InputError`, which refers to the file by `description`.
+ */
 export function readFile(path: string, description: string): string {
+  const text = readVerbatim(path, description);
+  if (!text.includes('\0')) return text.replace(/\r\n?/g, '\n');
+  throw new InputError(`the ${description} ${path} is UTF-16 or binary; save it as UTF-8`);
+}
+
+/** For a secret, in which every character but a byte order mark counts. Throws `InputError`. */
+export function readVerbatim(path: string, description: string): string {
   try {
-    return readFileSync(expandHome(path), 'utf8');
+    return new TextDecoder().decode(readFileSync(expandHome(path)));
   } catch (error) {
     const reason = codeOf(error) === 'ENOENT' ? 'no such file' : messageOf(error);
     throw new InputError(`cannot read the ${description} ${path}: ${reason}`);
@@ -27,8 +44,8 @@ export function readFile(path: string, description: string): string {
 const FORBIDDEN_MODE_BITS = 0o027;
 
 /** Reads a key file, rejecting it if others have access or its group can write to it. */
-export function readSecretFile(path: string): string {
-  const text = readFile(path, 'key file');
+export function readSecretFile(path: string, read = readFile): string {
+  const text = read(path, 'key file');
   const { mode } = statSync(path);
   if (process.platform === 'win32' || (mode & FORBIDDEN_MODE_BITS) === 0) return text;
   const octalMode = (mode & 0o777).toString(8);

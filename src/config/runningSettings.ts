@@ -7,6 +7,7 @@ import { InputError } from '../base/errors.js';
 import { formatSizeExactly } from '../base/sizes.js';
 import { didYouMean } from '../base/suggestion.js';
 import type { Config, Origin } from './config.js';
+import { NONE } from './fields.js';
 import { configOf, type EffectiveSetting, formatValue, validate } from './load.js';
 import { getSetting, SETTING_NAMES, type SettingName } from './settings.js';
 
@@ -77,7 +78,7 @@ export class RunningSettings {
       if (origin.kind !== 'default' || value === find(this.#loaded, name).value) continue;
       throw new InputError(
         `${name} is no longer in the file, which may be incomplete. To return to the default, ` +
-          `write ${name}: "${formatValue(find(loaded, name))}".`,
+          `write ${name}: "${formatValue(find(loaded, name)) || NONE}".`,
       );
     }
     return this.#with(loaded, (current) =>

@@ -16,12 +16,16 @@ export const securitySettings = {
   'firewall-file': fileSetting('YAML file of firewall rules; reloaded when it changes'),
   'jwt-issuer': optionalText('text', 'accept JWTs whose iss claim is this'),
   'jwt-audience': optionalText('text', 'value that the aud claim of a JWT must contain'),
-  'jwt-client-ids': optionalText('list', 'accept JWTs without aud if their client_id is listed'),
+  'jwt-client-ids': setting(textField(/[^\s,]/, 'must not be empty'), 'list', {
+    help: 'accept JWTs without aud if their client_id is listed',
+    isRepeatable: true,
+  }),
   'jwt-key-file': fileSetting('public key, JWK Set or HMAC secret for verifying JWTs'),
   'jwt-jwks-url': optionalText('url', 'URL of the JWK Set for verifying JWTs'),
   'jwt-algorithms': setting(textField(ALGORITHMS, ALGORITHMS_RULE), 'list', {
     defaultValue: 'RS256,ES256,EdDSA',
     help: 'signature algorithms that a JWT may use',
+    isRepeatable: true,
   }),
   'jwt-roles-claim': setting(textField(/\S/, 'must be the name of a claim'), 'name', {
     defaultValue: 'roles',

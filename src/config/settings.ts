@@ -29,6 +29,7 @@ import {
   durationSetting,
   fileSetting,
   integerSetting,
+  NONE,
   orNone,
   pathField,
   type Setting,
@@ -45,16 +46,16 @@ import { securitySettings } from './securitySettings.js';
 import { tlsSettings } from './tlsSettings.js';
 
 const ORIGINS_RULE =
-  'must be a comma-separated list of origins such as https://app.example.com, without a path';
+  'must be none, or a list of origins such as https://app.example.com, without a path';
 
 /** Origins are compared as text, so only the form that browsers send can match. */
 function isOrigin(text: string): boolean {
   return /^https?:[^*]+$/.test(text) && URL.canParse(text) && new URL(text).origin === text;
 }
 
-const originsField = checkedText((text) => text.split(',').every(isOrigin), ORIGINS_RULE);
+const originsField = checkedText((text) => text.split(/\s*,\s*/).every(isOrigin), ORIGINS_RULE);
 const eventsField = textField(KEYSPACE_EVENTS, KEYSPACE_EVENTS_RULE).transform(normalizeEvents);
-const quotasField = textField(/\S/, 'must be a list such as 1=256mb,2=512mb:noeviction');
+const quotasField = textField(/\S/, 'must be none, or a list such as 1=256mb,2=512mb:noeviction');
 const tokenField = textField(/^[\x21-\x7e]{1,1024}$/, 'must be 1 to 1024 visible ASCII characters');
 
 function protocolPort(protocol: string): Setting<number | undefined> {
@@ -169,6 +170,7 @@ const access = {
   'auth-token-file': fileSetting('file containing the auth token'),
   'cors-origins': setting(orNone(originsField), 'origins', {
     help: 'web origins that may use the REST API, such as https://app.example.com,…',
+    isRepeatable: true,
     isDynamic: true,
   }),
 };
@@ -276,6 +278,16 @@ const SETTINGS: Record<SettingName, Setting<unknown>> = Object.assign({}, ...Obj
 /** Looks up a setting, erasing its value type. */
 export function getSetting(name: SettingName): Setting<unknown> {
   return SETTINGS[name];
+}
+
+/**
+ * Whether the absence of a setting turns something off, such as the login or the data log. An empty
+ * value must not pass for that. The help names each default that follows from other settings.
+ */
+export function isOffByDefault(name: SettingName): boolean {
+  const { defaultValue, help, secret } = SETTINGS[name];
+  if (defaultValue !== undefined) return defaultValue === NONE;
+  return secret === true || !help.includes('by default');
 }
 
 export function defaultOf(name: SettingName, plan: MemoryPlan): unknown {

@@ -2,7 +2,7 @@
 import { messageOf } from '../base/errors.js';
 import type { Logger } from '../base/logger.js';
 import type { Timer, Timers } from '../base/timers.js';
-import { readFile } from '../config/readFile.js';
+import { readVerbatim } from '../config/readFile.js';
 
 /** Polling, unlike `fs.watch`, also sees a replaced symbolic link, as in a Kubernetes Secret. */
 const POLL_INTERVAL_MS = 500;
@@ -34,7 +34,7 @@ function contentsOf(files: readonly string[], read: (file: string) => string): s
  * that is being written is not used. Call it in the same tick as the first load of the files.
  */
 export function watchFiles(files: readonly string[], deps: FileWatchDeps): Timer {
-  const { description, log, timers, reload, read = (file) => readFile(file, 'file') } = deps;
+  const { description, log, timers, reload, read = (file) => readVerbatim(file, 'file') } = deps;
   let loaded = contentsOf(files, read);
   let previous = loaded;
   const poll = (): void => {

@@ -4,7 +4,7 @@ import type * as Jose from 'jose';
 import type { Clock } from '../base/clock.js';
 import { codeOf, InputError } from '../base/errors.js';
 import type { JwtConfig } from '../config/config.js';
-import { readFile, readSecretFile } from '../config/readFile.js';
+import { readFile, readSecretFile, readVerbatim } from '../config/readFile.js';
 import { JwksUnavailableError, remoteKeySet } from './remoteKeySet.js';
 
 export interface JwtClaims {
@@ -51,7 +51,10 @@ function hasOnlyPublicKeys(text: string): boolean {
 
 /** Returns the validated text of `jwt-key-file`. Throws `InputError`. */
 export function readJwtKeyFile(file: string, config: JwtConfig): string {
-  const text = (isHmac(config) ? readSecretFile(file) : readFile(file, 'JWT key file')).trim();
+  const stored = isHmac(config)
+    ? readSecretFile(file, readVerbatim)
+    : readFile(file, 'JWT key file');
+  const text = stored.trim();
   if (isHmac(config)) checkSecret(text, file, config);
   else if (!hasOnlyPublicKeys(text)) {
     throw new InputError(

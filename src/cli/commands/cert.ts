@@ -12,7 +12,7 @@ import {
   issueCertificate,
 } from '../../security/certificateAuthority.js';
 import { loadTlsFiles } from '../../security/tlsFiles.js';
-import { type CliCommand, type Context, print, type Shell } from '../context.js';
+import { append, type CliCommand, type Context, print, type Shell } from '../context.js';
 
 const EXAMPLES = `
 Examples:
@@ -101,10 +101,6 @@ async function dev(shell: Shell<DevFlags>): Promise<void> {
     const request = { commonName, usage: 'client', ...validFor(1) } as const;
     save(join(dir, `client-${commonName}`), await issueCertificate(request, authority), shell);
   }
-}
-
-function append(value: string, previous: readonly string[] = []): string[] {
-  return [...previous, value];
 }
 
 export function define(command: CliCommand): void {

@@ -136,7 +136,8 @@ async function exportKeys(shell: Shell<ExportFlags>, address: string): Promise<v
     bar.stop();
     const comparison = new SampleComparison(redis, new KeyCopier(orlop, options), report);
     for (const { from, to } of routes) await comparison.sample(connection, pattern, to, from);
-    const evicted = Math.max(0, (await evictionsOf(redis)) - evictedBefore);
+    const growth = (await evictionsOf(redis)) - evictedBefore;
+    const evicted = Number.isNaN(growth) ? undefined : Math.max(0, growth);
     const omissions = await unseenKeys(shell, selected);
     const { exported: count, skipped } = exporter;
     const result = { count, skipped, isLoss, evicted, sample: comparison.result, omissions };

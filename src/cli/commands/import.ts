@@ -3,10 +3,17 @@ import { Option } from 'commander';
 import { InputError } from '../../base/errors.js';
 import { DEFAULT_MAX_VALUE_BYTES } from '../../base/frameLimit.js';
 import { formatSizeExactly, parseSize } from '../../base/sizes.js';
-import { readFile } from '../../config/readFile.js';
+import { readPemFile } from '../../config/readFile.js';
 import { MAX_PATTERN_BYTES } from '../../protocol/resp/glob.js';
 import { addConnectionFlags, type ConnectionFlags, resolveConnection } from '../connectionFlags.js';
-import { type CliCommand, printResult, reportOmissions, type Shell, warn } from '../context.js';
+import {
+  append,
+  type CliCommand,
+  printResult,
+  reportOmissions,
+  type Shell,
+  warn,
+} from '../context.js';
 import { countEvictions } from '../evictions.js';
 import { EXIT } from '../exitCodes.js';
 import { DatabaseMap } from '../import/databaseMap.js';
@@ -89,7 +96,7 @@ export function redisOptions(shell: Shell<CopyFlags>, side: string, address: str
   return {
     url,
     password: shell.environment.REDISCLI_AUTH?.replace(/\r?\n$/, '') || undefined,
-    ca: ca && readFile(ca, `--${side}-tls-ca file`),
+    ca: ca && readPemFile(ca, `--${side}-tls-ca file`),
     timeoutMs: resolveConnection(shell).timeoutMs,
   };
 }
@@ -172,7 +179,7 @@ async function importKeys(shell: Shell<ImportFlags>, address: string): Promise<v
   const options = redisOptions(shell, 'source', address, flags.sourceTlsCa);
   if (flags.maxValue !== undefined && !flags.check)
     throw new InputError('--max-value needs --check; an import uses the limit of the node');
-  const map = new DatabaseMap(options.url, flags.map ?? []);
+  const map = new DatabaseMap(options.url, flags.map?.flatMap((it) => it.split(',')) ?? []);
   const scan = new SourceScan(options, map, (message) => warn(shell, message));
   try {
     const copy = flags.follow ? followKeys : copyKeys;
@@ -192,11 +199,7 @@ export function define(command: CliCommand): void {
     .addOption(check.conflicts(['replace', 'follow']))
     .option('--follow', 'keep copying changes until stopped, for a switch without downtime')
     .option('--match <glob>', 'copy only the keys that match', '*')
-    .option(
-      '--map <from:to,...>',
-      'copy databases into others, or into "none"',
-      (text: string, earlier: string[] = []) => [...earlier, ...text.split(',')],
-    )
+    .option('--map <from:to,...>', 'copy databases into others, or into "none"', append)
     .option('--replace', 'overwrite keys that Orlop already has; --follow also deletes them')
     .option('--max-size <size>', 'do not read keys that take more memory in Redis', '64mb')
     .option('--max-value <size>', `for --check, the nodes' --max-value; by default ${maxValue}`)

@@ -15,7 +15,14 @@ import { isItem, restoreSelection } from '../../server/backup/restoreSelection.j
 import { startInMemoryBackup } from '../backup/inMemoryBackup.js';
 import { type BackupFile, isFile, readBackup } from '../backup/readBackup.js';
 import { addConnectionFlags, addDatabaseFlag, type ConnectionFlags } from '../connectionFlags.js';
-import { type CliCommand, printResult, reportOmissions, type Shell, warn } from '../context.js';
+import {
+  append,
+  type CliCommand,
+  printResult,
+  reportOmissions,
+  type Shell,
+  warn,
+} from '../context.js';
 import { countEvictions } from '../evictions.js';
 import { printFailure } from '../failure.js';
 import { fetchFromNode } from '../nodeHttp.js';
@@ -24,7 +31,7 @@ import { loadDataKeys } from './backup.js';
 
 interface RestoreFlags extends ConnectionFlags {
   readonly merge?: boolean;
-  readonly prefix?: string;
+  readonly prefix?: readonly string[];
   readonly overwriteStrong?: boolean;
   readonly node?: boolean;
   readonly check?: boolean;
@@ -39,7 +46,7 @@ Examples:
   orlop restore cache.orlop.gz --url cache-2:7700
   orlop restore cache.orlop --merge           keeps items written after the backup
   orlop restore cache.orlop --database 3      only one database, and no strong keys
-  orlop restore cache.orlop --prefix cart:
+  orlop restore cache.orlop --prefix cart: --prefix wish:
   orlop restore cache.orlop --check           verifies the backup without contacting a node
 
 Keys that are not in the backup are left unchanged, unless they were deleted from a durable database
@@ -232,7 +239,7 @@ export function define(command: CliCommand): void {
   addDatabaseFlag(addConnectionFlags(command), 'all')
     .description('Restores the items of a backup to a cluster.')
     .argument('<file>', 'backup file, optionally gzipped, or - for standard input')
-    .option('--prefix <prefix>', 'restore only the keys with this prefix')
+    .option('--prefix <prefix>', 'restore only the keys with this prefix; may be repeated', append)
     .option('--merge', 'keep the backup’s versions, so that newer items and deletes win')
     .addOption(overwrite.conflicts(['merge', 'database', 'node']))
     .option('--node', 'restore only the keys that the node at --url owns')

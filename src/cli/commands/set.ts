@@ -8,7 +8,7 @@ import { type CliCommand, printNegative, printResult, type Shell } from '../cont
 import { inexactNumberIn } from '../formatValue.js';
 import { CACHE, type Keyspace } from '../keyspaces.js';
 import { parseTtlFlag, parseVersion } from '../numbers.js';
-import { readInput } from '../readInput.js';
+import { readInput, withoutByteOrderMark } from '../readInput.js';
 import { withClient } from '../withClient.js';
 
 interface SetFlags extends ConnectionFlags {
@@ -80,7 +80,8 @@ async function set(shell: Shell<SetFlags>, keyspace: Keyspace, key: string, argu
   const options = { ttl, keepTtl, ifAbsent, ifPresent, ifVersion: parseVersion(flags.ifVersion) };
   const bytes = await readInput('a value', argument, flags.file, shell);
   const as = flags.as ?? (argument === undefined || argument === '-' ? 'bytes' : 'text');
-  const value = convertValue(bytes, as, flags.type);
+  const isJson = as === 'json' || as === 'data';
+  const value = convertValue(isJson ? withoutByteOrderMark(bytes) : bytes, as, flags.type);
   await withClient(shell, async (client) => {
     const result = await keyspace.keysOf(client).setWithMeta(key, value, options);
     const { stored, reason, version, ttlMs = null } = result;

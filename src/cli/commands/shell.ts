@@ -18,6 +18,7 @@ import { classifyError, printFailure } from '../failure.js';
 import { jsonText } from '../formatValue.js';
 import { httpUrl } from '../nodeAddress.js';
 import { pickReachableNode, streamFromNode } from '../nodeHttp.js';
+import { withoutByteOrderMark } from '../readInput.js';
 
 interface ShellFlags extends ConnectionFlags {
   /** Redis-cli's `--no-raw` sets it to false. */
@@ -81,7 +82,7 @@ async function runScript(prompt: Prompt, shell: Shell<ShellFlags>): Promise<Exit
   // Latin-1 keeps the bytes of values that are not UTF-8.
   const input = shell.stdin.setEncoding('latin1');
   for await (const line of createInterface({ input, crlfDelay: Number.POSITIVE_INFINITY })) {
-    const words = parseLine(fromLatin1(line));
+    const words = parseLine(withoutByteOrderMark(Buffer.from(line, 'latin1')));
     if (isExit(words)) break;
     if (words.length === 0) continue;
     if ((await runUnattended(prompt, words, shell)) === EXIT.server) return EXIT.server;

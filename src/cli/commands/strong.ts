@@ -7,7 +7,7 @@ import { type CliCommand, printResult, type Shell } from '../context.js';
 import { EXIT } from '../exitCodes.js';
 import { exactValue, jsonText } from '../formatValue.js';
 import { STRONG } from '../keyspaces.js';
-import { readInput } from '../readInput.js';
+import { readInput, withoutByteOrderMark } from '../readInput.js';
 import { withClient } from '../withClient.js';
 import { define as defineDel } from './del.js';
 import { define as defineGet } from './get.js';
@@ -64,7 +64,7 @@ function resultJson({ ok, value, version, ttlMs }: OperationResult<TypedValue>):
 async function txn(shell: Shell<TxnFlags>, text: string | undefined): Promise<void> {
   const input = await readInput('JSON', text, shell.flags.file, shell);
   // Its values are encoded already, and the raw serializer stores those as they are.
-  const transaction = parseTransaction(input) as Transaction<never>;
+  const transaction = parseTransaction(withoutByteOrderMark(input)) as Transaction<never>;
   await withClient(shell, async (client) => {
     const { succeeded, results } = await client.withSerializer('raw').strong.txn(transaction);
     const json = { succeeded, results: results.map(resultJson) };

@@ -10,7 +10,15 @@ import { createApiKey, hashApiKey, hashPassword } from '../../security/credentia
 import { USER_NAME, USER_NAME_RULE } from '../../security/names.js';
 import { roleNames } from '../../security/roles.js';
 import { MAX_KEYS, parseUsersFile, type User } from '../../security/usersFile.js';
-import { type CliCommand, type Context, print, printResult, type Shell, warn } from '../context.js';
+import {
+  append,
+  type CliCommand,
+  type Context,
+  print,
+  printResult,
+  type Shell,
+  warn,
+} from '../context.js';
 import { formatTable } from '../table.js';
 import { editUsersFile } from '../usersFileEditor.js';
 
@@ -155,7 +163,6 @@ export function define(command: CliCommand): void {
       .command(usage)
       .description(description)
       .option('--users-file <file>', 'the users file; by default ORLOP_USERS_FILE');
-  const append = (role: string, all: string[] = []): string[] => [...all, role];
   subcommand('add <name>', 'add a user and print its API key, which is shown only once')
     .requiredOption('--role <role>', 'a role; may be repeated', append)
     .handle(add);

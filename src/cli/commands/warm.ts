@@ -42,7 +42,7 @@ Examples:
 
 Keys that the target has are kept, so an interrupted run can be repeated. A key or tag that was
 deleted only on the target comes back, so run this before the target gets traffic. The exit code is
-1 if a key could not be copied, or if the target has evicted keys. Strong keys are never copied;
+1 if a key could not be copied, or if the target may have evicted keys. Strong keys are never copied;
 for 0, leave them out with --skip-strong, --database or --prefix.`;
 
 const MAX_RATE = 100_000_000;
@@ -96,7 +96,7 @@ async function warm(shell: Shell<WarmFlags>): Promise<void> {
   };
   const warmer = new Warmer({ target, clock: systemClock, timers: systemTimers, onProgress }, rate);
   let source: Source | undefined;
-  let evicted: number;
+  let evicted: number | undefined;
   try {
     source = await openSource(shell);
     await target.ready();

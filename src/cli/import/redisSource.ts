@@ -310,8 +310,9 @@ export class RedisSource {
     return { type, value, ttlMs };
   }
 
+  /** NaN if the server does not report them. */
   async evictions(): Promise<number> {
-    return Number(/^evicted_keys:(\d+)/m.exec(await this.#info('stats'))?.[1] ?? 0);
+    return Number(/^evicted_keys:(\d+)/m.exec(await this.#info('stats'))?.[1]);
   }
 
   /** After a refused MULTI, the commands of `write` would run one by one. */

@@ -12,7 +12,8 @@ export interface CopyResult {
   readonly skipped: ReadonlyMap<string, number>;
   /** Whether the target lacks the keys that were skipped for a reason. */
   readonly isLoss: (reason: string) => boolean;
-  readonly evicted: number;
+  /** Undefined if it is unknown. */
+  readonly evicted: number | undefined;
   readonly sample?: Comparison | undefined;
   /** Those that the other fields do not show. */
   readonly omissions?: readonly string[];

@@ -133,7 +133,7 @@ export async function backupSource(
   prefix: string,
   databases: readonly number[],
 ): Promise<Source & { readonly strongKeys: number }> {
-  const isSelected = restoreSelection(undefined, prefix) ?? (() => true);
+  const isSelected = restoreSelection(undefined, prefix === '' ? [] : [prefix]) ?? (() => true);
   const hasPrefix = (record: RecordCursor): boolean =>
     databases.includes(databaseOf(record.key())) && isSelected(record);
   const tagKeys = new Set<string>();

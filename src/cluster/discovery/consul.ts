@@ -11,7 +11,7 @@ import type { IncomingMessage } from 'node:http';
 import { messageOf } from '../../base/errors.js';
 import { endpointOf, parseHostPort } from '../../base/hosts.js';
 import type { ConsulConfig } from '../../config/config.js';
-import { readFile, readTokenFile } from '../../config/readFile.js';
+import { readPemFile, readTokenFile } from '../../config/readFile.js';
 import type { SeedSource } from './discovery.js';
 import { type ApiRequest, callApi, field, listField, malformed, readJson } from './httpApi.js';
 import {
@@ -55,7 +55,7 @@ function agentRequest(
   return {
     url: `${url}/v1/${path}`,
     headers: current === undefined ? {} : { 'x-consul-token': current },
-    ca: caFile === undefined ? undefined : readFile(caFile, 'Consul CA file'),
+    ca: caFile === undefined ? undefined : readPemFile(caFile, 'Consul CA file'),
     timeoutMs: REQUEST_TIMEOUT_MS,
     timers: runtime.timers,
     accessHint: ACCESS_HINT,
@@ -183,7 +183,7 @@ function instanceWatch(config: ConsulConfig, deps: ConsulDeps): ProviderTask {
 
 /** Throws `InputError` if the CA file cannot be read. */
 export function consulSource(config: ConsulConfig, deps: ConsulDeps): Required<SeedSource> {
-  if (config.caFile !== undefined) readFile(config.caFile, 'Consul CA file');
+  if (config.caFile !== undefined) readPemFile(config.caFile, 'Consul CA file');
   const registration = new Registration(config, deps);
   const tasks = [registration, instanceWatch(config, deps)];
   return providerSource(deps, tasks, () => registration.deregister());

@@ -6,7 +6,6 @@ import {
   type Evictions,
   evictedBetween,
   evictionsIn,
-  UNKNOWN_EVICTIONS_NOTE,
 } from '../../protocol/http/omissions.js';
 import { partialRestoreMessage } from '../../protocol/http/partialRestore.js';
 import { describeRestore, type RestoreSummary } from '../../protocol/http/restoreOutcome.js';
@@ -55,11 +54,7 @@ async function restore(form: FormData): Promise<Outcome> {
     overwriteHint: 'tick "Overwrite strong keys"',
   };
   const { text, omissions, notes } = describeRestore(summary, context);
-  const details = [
-    ...omissions,
-    ...notes,
-    ...(evicted === undefined ? [UNKNOWN_EVICTIONS_NOTE] : []),
-  ];
+  const details = [...omissions, ...notes];
   const isWhole = omissions.length === 0;
   const verdict = isWhole ? 'Restore complete' : 'Restore incomplete';
   return { text: `${verdict}: ${text}.`, details: details.map(sentenceOf), isWhole };

@@ -36,11 +36,13 @@ export function evictedBetween(before?: Evictions, after?: Evictions): number | 
   return Math.max(0, after.total - before.total);
 }
 
-export const UNKNOWN_EVICTIONS_NOTE =
-  'cannot tell whether keys were evicted: the metrics of some nodes were unreadable';
+const UNKNOWN_EVICTIONS =
+  'cannot tell whether keys were evicted: the user must be allowed to monitor the target, ' +
+  'and each of its nodes must respond';
 
-/** Empty without evictions. */
-export function evictionOmissions(evicted = 0): string[] {
+/** Empty only if it is known that there were no evictions. */
+export function evictionOmissions(evicted: number | undefined): string[] {
+  if (evicted === undefined) return [UNKNOWN_EVICTIONS];
   if (evicted === 0) return [];
   return [`memory is full: ${evicted} keys were evicted meanwhile, counting each copy`];
 }

@@ -32,6 +32,7 @@ import type { RouteDeps } from './routeDeps.js';
 
 const FLAGS = { backup: ['plain', 'incomplete'], restore: ['merge', 'overwrite_strong'] };
 const VALUES = { backup: ['scope'], restore: ['scope', 'database', 'prefix'] };
+const EMPTY_VALUE = /(^|&)\w+=(&|$)/;
 const ACCESS_ENDED = 'access has ended';
 const ONLY_THIS_NODE = 'to back up only this node, use --node (?scope=node over HTTP)';
 
@@ -64,7 +65,7 @@ interface Options {
   /** The flags that are set. */
   readonly flags: readonly string[];
   readonly database: number | undefined;
-  readonly prefix: string;
+  readonly prefixes: readonly string[];
 }
 
 /** The contents of a backup, and the response headers that name the parts left out. */
@@ -92,8 +93,11 @@ function parseOptions(text: string, operation: keyof typeof FLAGS): Options | Re
   const flags = allowed.filter((name) => flagOf(query, name));
   if (flags.includes('merge') && flags.includes('overwrite_strong'))
     return statusReply('BAD_REQUEST', 'a merge overwrites no strong key');
-  if (query.getAll('prefix').length > 1) return statusReply('BAD_REQUEST', 'give only one prefix');
-  return { scope, flags, database, prefix: query.get('prefix') ?? '' };
+  const prefixes = query.getAll('prefix');
+  // An unset variable would otherwise select all keys, or set a flag.
+  if (prefixes.includes('') || EMPTY_VALUE.test(text))
+    return statusReply('BAD_REQUEST', 'a query parameter has an empty value');
+  return { scope, flags, database, prefixes };
 }
 
 function describeSkipped({ count, skipped }: ShardSelection): string {
@@ -249,7 +253,7 @@ export class BackupRoutes {
     record.kind !== 'strongPut' && this.#deps.cluster.owns(record.key());
 
   #restore(exchange: HttpExchange, transfer: Transfer, options: Options): void {
-    const { scope, flags, database, prefix } = options;
+    const { scope, flags, database, prefixes } = options;
     const { log, limits, clock, reply, progress, cluster } = this.#deps;
     const peers = this.#peers();
     const isPartial = scope === 'node' && peers !== undefined;
@@ -260,7 +264,7 @@ export class BackupRoutes {
       overwritesStrong: flags.includes('overwrite_strong'),
       mayHaveForgottenDelete: (record) =>
         peers ? mayOutliveDelete(peers, record) : log !== undefined,
-      isSelected: restoreSelection(database, prefix),
+      isSelected: restoreSelection(database, prefixes),
       isOwn: isPartial ? this.#isOwnItem : undefined,
       maxSkewMs: progress?.clocks.maxVersionLeadMs(clock.nowMs()) ?? STANDALONE_MAX_SKEW_MS,
       checkMerge: () => mergeRejectionReason(progress, cluster),

@@ -6,7 +6,10 @@ import type { FlowControl, ReplyStream } from '../backup/streams.js';
 /** The limit on the request line plus headers. */
 export const MAX_HEADER_BYTES = 16 * 1024;
 
-/** The request headers that the server uses. An absent header is the empty string. */
+/**
+ * The request headers that the server uses. An absent header is the empty string, but undefined
+ * if it asks for a guarantee, so that an empty one does not pass for the absence of that.
+ */
 export type RequestHeaders = Readonly<ReturnType<typeof readHeaders>>;
 
 /** The names are in lower case. `node:http` has a list only for `set-cookie`. */
@@ -19,14 +22,14 @@ export function readHeaders(all: Readonly<Record<string, unknown>>) {
     contentEncoding: headers['content-encoding'] ?? '',
     contentType: headers['content-type'] ?? '',
     contentLength: headers['content-length'] ?? '',
-    ifMatch: headers['if-match'] ?? '',
-    ifNoneMatch: headers['if-none-match'] ?? '',
+    ifMatch: headers['if-match'],
+    ifNoneMatch: headers['if-none-match'],
     /** `orlop-level`: the consistency level. */
-    level: headers['orlop-level'] ?? '',
+    level: headers['orlop-level'],
     /** `orlop-routing`: the owner that runs the request. */
-    routing: headers['orlop-routing'] ?? '',
+    routing: headers['orlop-routing'],
     /** `orlop-session`: the read-your-writes token from an earlier reply. */
-    session: headers['orlop-session'] ?? '',
+    session: headers['orlop-session'],
     origin: headers.origin ?? '',
     /** `sec-fetch-site`. Browsers send it even on requests without an `origin`. */
     fetchSite: headers['sec-fetch-site'] ?? '',

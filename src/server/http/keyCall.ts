@@ -271,21 +271,21 @@ function parseKey({ path }: HttpExchange, { parameterAt }: HttpRoute, database =
 
 /** Returns the requested consistency level. */
 function parseLevel({ headers }: HttpExchange): number {
-  if (headers.level === '') return LEVEL_DEFAULT;
+  if (headers.level === undefined) return LEVEL_DEFAULT;
   if (isConsistencyLevel(headers.level)) return encodeLevel(headers.level);
   throw badRequest(`orlop-level must be one of: ${CONSISTENCY_LEVELS.join(', ')}`);
 }
 
 /** Whether `orlop-routing` asks for the master. Returns undefined if it is absent. */
 function parseRouting({ headers: { routing } }: HttpExchange): boolean | undefined {
-  if (routing === '') return undefined;
+  if (routing === undefined) return undefined;
   if (routing === 'master' || routing === 'nearest') return routing === 'master';
   throw badRequest('orlop-routing must be master or nearest');
 }
 
 /** Parses `orlop-session`. Returns undefined if it is absent. */
 function parseToken({ headers }: HttpExchange): TokenState | undefined {
-  if (headers.session === '') return undefined;
+  if (headers.session === undefined) return undefined;
   if (headers.session === 'new') return new TokenState(0, new SessionToken());
   const token = readToken(Uint8Array.from(Buffer.from(headers.session, 'base64url')));
   if (token !== undefined) return new TokenState(0, token);

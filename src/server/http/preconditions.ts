@@ -29,8 +29,8 @@ function ifMatch(header: string): Condition {
 /** Returns the condition of a write. Throws `StatusError` if it is unsupported. */
 export function parseCondition(method: string, headers: RequestHeaders): Condition {
   const { ifMatch: match, ifNoneMatch: noneMatch } = headers;
-  if (noneMatch === '') return match === '' ? { flags: 0 } : ifMatch(match);
-  if (match !== '') throw badRequest('If-Match and If-None-Match are mutually exclusive');
+  if (noneMatch === undefined) return match === undefined ? { flags: 0 } : ifMatch(match);
+  if (match !== undefined) throw badRequest('If-Match and If-None-Match are mutually exclusive');
   if (method !== 'PUT' || parseEtags(noneMatch)?.any !== true) {
     throw badRequest('on writes, If-None-Match is supported only as * with PUT');
   }

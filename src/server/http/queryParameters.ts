@@ -37,3 +37,10 @@ export function parseTtl<Word extends string = never>(query: string, word?: Word
   }
   throw badRequest('ttl must be between 1ms and about 34 years');
 }
+
+/** Whether a name occurs twice. A route would read only its first value. */
+export function hasRepeatedParameter(query: string): boolean {
+  if (!query.includes('&')) return false;
+  const names = [...new URLSearchParams(query).keys()];
+  return new Set(names).size < names.length;
+}

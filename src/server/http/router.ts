@@ -29,6 +29,7 @@ import { whoAmIReply } from './diagnosticRoutes.js';
 import type { HttpExchange, Reply, RequestHead, RouteHandlers } from './exchange.js';
 import { keyRoutes } from './keyRoutes.js';
 import { checkOrigin } from './origin.js';
+import { hasRepeatedParameter } from './queryParameters.js';
 import {
   errorReply,
   HEALTHY,
@@ -169,6 +170,8 @@ export class HttpRouter {
   #dispatch(exchange: HttpExchange, route: HttpRoute, principal: Principal): void {
     if (this.#deps.sharedState.state === DRAINING && !isServedWhileDraining(route))
       this.#reply(exchange, statusReply('SHUTTING_DOWN'));
+    else if (hasRepeatedParameter(exchange.query))
+      this.#reply(exchange, statusReply('BAD_REQUEST', 'a query parameter is given twice'));
     else this.#handlers[route.id](exchange, route, principal);
   }
 

@@ -56,7 +56,7 @@ function siblingsReply(response: ResponseReader): Reply {
 }
 
 function checkNoCondition({ headers }: HttpExchange): void {
-  if (headers.ifMatch !== '' || headers.ifNoneMatch !== '')
+  if ((headers.ifMatch ?? headers.ifNoneMatch) !== undefined)
     throw badRequest('siblings have no entity tag; write with their context');
 }
 

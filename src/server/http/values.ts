@@ -41,8 +41,9 @@ const NEEDS_GZIP = `${NOT_DECOMPRESSED}; accept gzip and the value's own content
 export function getValue(call: KeyCall): void {
   const { exchange, key } = call;
   const { ifMatch, ifNoneMatch } = exchange.headers;
-  for (const header of [ifMatch, ifNoneMatch]) {
-    if (header !== '' && parseEtags(header) === undefined)
+  // An empty If-None-Match lists no version that the client has, so it gets the value.
+  for (const header of [ifMatch, ifNoneMatch || undefined]) {
+    if (header !== undefined && parseEtags(header) === undefined)
       throw badRequest('If-Match and If-None-Match must list quoted entity tags');
   }
   const flags = call.readFlags();
@@ -108,9 +109,9 @@ function failureReply(status: number, isConditional: boolean): Reply {
 function readReply({ exchange, deps }: KeyCall, response: ResponseReader): Reply {
   const { ifMatch, ifNoneMatch } = exchange.headers;
   if (response.status === STATUS.WRONG_TYPE) return statusReply('WRONG_TYPE', NOT_A_VALUE);
-  if (response.status !== STATUS.OK) return failureReply(response.status, ifMatch !== '');
+  if (response.status !== STATUS.OK) return failureReply(response.status, ifMatch !== undefined);
   const version = response.version() ?? 0n;
-  const required = ifMatch === '' ? undefined : parseEtags(ifMatch);
+  const required = ifMatch === undefined ? undefined : parseEtags(ifMatch);
   if (required !== undefined && !matches(required, version)) {
     return statusReply('VERSION_MISMATCH');
   }
@@ -119,7 +120,7 @@ function readReply({ exchange, deps }: KeyCall, response: ResponseReader): Reply
   if ((stored.encoding & ~ENCODING_GZIP) === ENCODING_MSGPACK) headers.push(['vary', 'accept']);
   const isCompressed = (stored.encoding & ENCODING_GZIP) !== 0;
   if (isCompressed) headers.push(['vary', 'accept-encoding']);
-  const known = ifNoneMatch === '' ? undefined : parseEtags(ifNoneMatch);
+  const known = ifNoneMatch ? parseEtags(ifNoneMatch) : undefined;
   if (known !== undefined && matches(known, version)) {
     return { status: 304, headers, body: '' };
   }

@@ -172,7 +172,8 @@ export class Nodes {
     const server = await startServer({
       ...own,
       flags: [
-        ...['--host', host, '--port', String(PORT), '--name', nameOf(n), '--join', join],
+        ...['--host', host, '--port', String(PORT), '--name', nameOf(n)],
+        ...(own?.flags?.includes('--join') ? [] : ['--join', join]),
         ...(tls ? [] : ['--allow-plaintext']),
         ...['--memory', '32mb', ...(persistent ? ['--data-dir', folder] : []), ...flags],
         ...(own?.flags ?? []),

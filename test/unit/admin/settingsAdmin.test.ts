@@ -33,7 +33,7 @@ test('no dynamic setting is a secret, because changes are logged', () => {
 
 test('a change is audited, shown with its origin, and undone by null', async () => {
   const { admin, set, describe, writeAudit } = start({ quota: '1=1mb' });
-  await set({ 'max-work': '7000', quota: '' });
+  await set({ 'max-work': '7000', quota: 'none' });
   expect([admin.current.config.maxWork, admin.current.config.quotas]).toEqual([7000, undefined]);
   const shown = { value: '7000', origin: 'run time', after_restart: '5000' };
   expect(describe('max-work')).toMatchObject(shown);
@@ -101,13 +101,15 @@ test.each<[string, Flags]>([
 test.each<[Flags, Flags]>([
   [{ consistency: 'quorum' }, { consistency: 'one' }],
   [{ fsync: 'never' }, { fsync: 'everysec' }],
-  [{ quota: '1=1mb:noeviction' }, { quota: '' }],
+  [{ quota: '1=1mb:noeviction' }, { quota: 'none' }],
 ])('a reload drops %j only if the default is written out', async (flags, explicit) => {
   const { admin, reload, log, apply } = start(flags);
   await reload({});
   expect([apply.mock.calls.length, log.error.mock.calls.length]).toEqual([0, 1]);
   await reload(explicit);
-  expect(log.info).toHaveBeenCalledWith({ settings: explicit }, 'configuration reloaded');
+  // A setting that is off is shown without a value.
+  const settings = 'quota' in explicit ? { quota: '' } : explicit;
+  expect(log.info).toHaveBeenCalledWith({ settings }, 'configuration reloaded');
   await reload({});
   expect([log.error.mock.calls.length, admin.current.unsaved]).toEqual([1, {}]);
 });

@@ -81,7 +81,7 @@ describe('precedence', () => {
     expect(loadConfig({ machine, environment, file: two }).config.port).toBe(2);
   });
 
-  it('ignores empty values', () => {
+  it('takes the default for an empty value that turns nothing off', () => {
     const file = write('empty.yaml', 'port:\n');
     expect(loadConfig({ machine, file, environment: { ORLOP_PORT: '' } }).config.port).toBe(7700);
     expect(loadConfig({ machine, file: write('blank.yaml', '# nothing\n') }).config.port).toBe(
@@ -116,13 +116,6 @@ describe('a configuration file', () => {
     for (const source of sources) {
       expect(() => loadConfig({ machine, ...source })).toThrow(/needs a unit/);
     }
-  });
-
-  it.each(['', '~', 'null'])('treats "%s" as unset', (nothing) => {
-    const file = write('nothing.yaml', `auth-token: ${nothing}\ndata-dir: ${nothing}\n`);
-    const { config } = loadConfig({ machine, file });
-    expect(config).not.toHaveProperty('authToken');
-    expect(config).not.toHaveProperty('dataDir');
   });
 
   it('treats empty quotes as an empty string', () => {

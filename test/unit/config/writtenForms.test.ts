@@ -1,10 +1,13 @@
-/** Settings as people write them: with variables, `~/`, capitals, and a file's final newline. */
+/** Settings as people write them: with variables, lists, `~/`, capitals, and any line ends. */
 import { writeFileSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { titleWithoutSecrets } from '../../../src/cli/processTitle.js';
+import { readKeyFile } from '../../../src/config/keys.js';
+import { environmentVariable } from '../../../src/config/layers.js';
 import { configFromFlags, formatSettings, loadConfig, validate } from '../../../src/config/load.js';
+import { readPemFile } from '../../../src/config/readFile.js';
 import { getSetting, SETTING_NAMES } from '../../../src/config/settings.js';
 import { type Environment, expandVariables } from '../../../src/config/variables.js';
 import { tempDir } from '../../support/tempDir.js';
@@ -100,4 +103,103 @@ it('reads ~/ as the home folder in every path', () => {
   expect(paths).toContain('data-dir');
   for (const name of paths)
     expect(validate(name, { value: '~/a~', origin }).value, name).toBe(`${homedir()}/a~`);
+});
+
+describe('an empty value', () => {
+  const PROTECTIONS = [
+    ...SECRETS,
+    ...SETTING_NAMES.filter((name) => name.endsWith('-file')),
+    ...(['data-dir', 'quota', 'join', 'tls-cert', 'tls-client-auth', 'jwt-audience'] as const),
+  ];
+
+  it.each(PROTECTIONS)('does not turn %s off', (name) => {
+    const refusal = `${name}: has no value`;
+    for (const nothing of ['', '~', 'null', '&Xk7'])
+      expect(() => load(`${name}: ${nothing}\n`, {})).toThrow(refusal);
+    expect(() => load('', { [environmentVariable(name)]: '' })).toThrow(refusal);
+    expect(() => configFromFlags({ [name]: '' })).toThrow(`${name}: must`);
+  });
+
+  it('is what YAML makes of a token that starts with #', () => {
+    writeFileSync(file, 'auth-token: #Xk7vQ2mZ\n');
+    expect(() => loadConfig({ file })).toThrow(/^auth-token: has no value.*quote a value/);
+  });
+
+  it('gives way to another layer, and to the other form of a secret', () => {
+    const tokenFile = join(tempDir(), 'token');
+    writeFileSync(tokenFile, 'secret');
+    const empty = { ORLOP_AUTH_TOKEN: '' };
+    const configs = [
+      load('auth-token: secret', empty),
+      load('auth-token:', { ORLOP_AUTH_TOKEN: 'secret' }),
+      load(`auth-token-file: ${tokenFile}`, empty),
+      load('', { ...empty, ORLOP_AUTH_TOKEN_FILE: tokenFile }),
+    ];
+    expect(new Set(configs.map(({ authToken }) => authToken))).toEqual(new Set(['secret']));
+  });
+
+  it('names no configuration file', () => {
+    expect(() => loadConfig({ environment: { ORLOP_CONFIG: '' } })).toThrow('CONFIG is empty');
+  });
+});
+
+describe('a setting with several values', () => {
+  const [first, second] = ['ab'.repeat(32), 'cd'.repeat(32)];
+  const LISTS = {
+    quota: ['1=1mb', '2=1mb:noeviction'],
+    'cors-origins': ['https://a.example', 'https://b.example'],
+    'jwt-client-ids': ['shop', 'billing'],
+    'jwt-algorithms': ['RS256', 'ES256'],
+    join: ['127.0.0.1:7701', '127.0.0.1:7711'],
+    'unsharded-databases': ['0', '2'],
+    'cluster-key': [first, second],
+    remote: ['eu=ws://127.0.0.1:1,ws://127.0.0.1:2', 'us=ws://127.0.0.1:3'],
+    'remote-key': [`eu=${first}`, `us=${second}`],
+  };
+  const OTHERS = 'memory: 64mb\njwt-issuer: me\njwt-key-file: key.pem\ndata-dir: data\n';
+
+  function configWith(format: (items: string[]) => string) {
+    const lines = Object.entries(LISTS).map(([name, items]) => `${name}: ${format(items)}\n`);
+    return { ...load(OTHERS + lines.join(''), {}), settings: undefined };
+  }
+
+  it('takes a YAML list', () => {
+    const lists = SETTING_NAMES.filter((name) => getSetting(name).isRepeatable);
+    expect(Object.keys(LISTS).sort()).toEqual(lists.sort());
+    const expected = configWith((items) => items.join());
+    expect(configWith((items) => items.join(', '))).toEqual(expected);
+    expect(configWith((items) => `[${items.join(', ')}]`)).toEqual(expected);
+    expect(configWith((items) => items.map((it) => `\n  - ${it}`).join(''))).toEqual(expected);
+  });
+
+  it('is switched off by none or [], and by no empty item', () => {
+    for (const none of ['none', '[]']) expect(load(`quota: ${none}`, {}).quotas).toBeUndefined();
+    for (const name of ['join', 'jwt-client-ids'])
+      expect(() => load(`${name}: []`, {})).toThrow(`${name}: has no value`);
+    const text = 'quota:\n  - 1=1mb\n  - #{MORE}\n';
+    expect(load(text, { MORE: '2=1mb' }).quotas).toHaveLength(2);
+    expect(() => load(text, { MORE: '' })).toThrow('quota: item 2 of the list is empty');
+  });
+});
+
+describe('a file', () => {
+  const LINES = ['# The cache', 'auth-token: secret', 'port: 1', ''];
+
+  it.each(['\n', '\r\n', '\r'])('may have a byte order mark, and the line end %j', (end) => {
+    writeFileSync(file, `\ufeff${LINES.join(end)}`);
+    expect(loadConfig({ file }).config).toMatchObject({ authToken: 'secret', port: 1 });
+    const keyFile = join(tempDir(), 'data.key');
+    writeFileSync(keyFile, `\ufeff# Keys${end}${'ab'.repeat(32)}${end}`, { mode: 0o600 });
+    expect(readKeyFile(keyFile)).toEqual([new Uint8Array(32).fill(0xab)]);
+  });
+
+  it('in UTF-16 is refused as such', () => {
+    writeFileSync(file, `\ufeff${LINES.join('\r\n')}`, 'utf16le');
+    expect(() => loadConfig({ file })).toThrow('is UTF-16 or binary; save it as UTF-8');
+  });
+
+  it('of authorities does not stand for all of them if it is empty', () => {
+    writeFileSync(file, '\n');
+    expect(() => readPemFile(file, 'CA file')).toThrow(`the CA file ${file} is empty`);
+  });
 });

@@ -1,6 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { STATUSES } from '../../../../src/protocol/status.js';
 import { etagOf, matches, parseEtags } from '../../../../src/server/http/etags.js';
+import { readHeaders } from '../../../../src/server/http/exchange.js';
 import { percentDecode } from '../../../../src/server/http/percentEncoding.js';
 import { parseCondition } from '../../../../src/server/http/preconditions.js';
 import { codeReply } from '../../../../src/server/http/replies.js';
@@ -66,38 +67,26 @@ describe('entity tags', () => {
 });
 
 describe('preconditions of writes', () => {
-  const headers = (ifMatch: string, ifNoneMatch: string) => ({
-    accept: '',
-    acceptEncoding: '',
-    contentEncoding: '',
-    authorization: '',
-    contentType: '',
-    contentLength: '',
-    ifMatch,
-    ifNoneMatch,
-    level: '',
-    routing: '',
-    session: '',
-    origin: '',
-    fetchSite: '',
-    host: '',
-  });
+  const headers = (match?: string, noneMatch?: string) =>
+    readHeaders({ 'if-match': match, 'if-none-match': noneMatch });
 
   test('map to request flags', () => {
-    expect(parseCondition('PUT', headers('', ''))).toEqual({ flags: 0 });
-    expect(parseCondition('PUT', headers('*', ''))).toEqual({ flags: 1 << 9 });
-    expect(parseCondition('PUT', headers('"5"', ''))).toEqual({ flags: 1 << 1, version: 5n });
-    expect(parseCondition('PUT', headers('', '*'))).toEqual({ flags: 1 << 8 });
-    expect(parseCondition('DELETE', headers('"5"', ''))).toEqual({ flags: 1 << 1, version: 5n });
+    expect(parseCondition('PUT', headers())).toEqual({ flags: 0 });
+    expect(parseCondition('PUT', headers('*'))).toEqual({ flags: 1 << 9 });
+    expect(parseCondition('PUT', headers('"5"'))).toEqual({ flags: 1 << 1, version: 5n });
+    expect(parseCondition('PUT', headers(undefined, '*'))).toEqual({ flags: 1 << 8 });
+    expect(parseCondition('DELETE', headers('"5"'))).toEqual({ flags: 1 << 1, version: 5n });
   });
 
   test.each([
-    ['PUT', 'bare', '', 'BAD_REQUEST'],
-    ['PUT', '"1", "2"', '', 'BAD_REQUEST'],
-    ['PUT', '"1-other"', '', 'VERSION_MISMATCH'],
+    ['PUT', '', undefined, 'BAD_REQUEST'],
+    ['PUT', undefined, '', 'BAD_REQUEST'],
+    ['PUT', 'bare', undefined, 'BAD_REQUEST'],
+    ['PUT', '"1", "2"', undefined, 'BAD_REQUEST'],
+    ['PUT', '"1-other"', undefined, 'VERSION_MISMATCH'],
     ['PUT', '*', '*', 'BAD_REQUEST'],
-    ['PUT', '', '"1"', 'BAD_REQUEST'],
-    ['DELETE', '', '*', 'BAD_REQUEST'],
+    ['PUT', undefined, '"1"', 'BAD_REQUEST'],
+    ['DELETE', undefined, '*', 'BAD_REQUEST'],
   ])('are rejected if unsupported: %s %s %s', (method, match, none, code) => {
     const parse = () => parseCondition(method, headers(match, none));
     expect(parse).toThrow(expect.objectContaining({ code }));

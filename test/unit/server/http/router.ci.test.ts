@@ -11,7 +11,7 @@ import {
   RESP_MEDIA_TYPE,
 } from '../../../../src/protocol/http/httpRoutes.js';
 import { parseUsersFile } from '../../../../src/security/usersFile.js';
-import type { HttpExchange } from '../../../../src/server/http/exchange.js';
+import { type HttpExchange, readHeaders } from '../../../../src/server/http/exchange.js';
 import { HttpRouter, type HttpRouterDeps } from '../../../../src/server/http/router.js';
 import { keyOf, usersFile } from '../../../e2e/support/security.js';
 import { AccessHarness } from '../../../support/accessHarness.js';
@@ -65,15 +65,13 @@ function createRouter() {
   ) {
     const request = { status: 0, finish: () => {} };
     const contentType = path === '/v1/commands' ? RESP_MEDIA_TYPE : 'application/json';
-    const given = { authorization, contentLength, contentType };
+    const given = { authorization, 'content-length': contentLength, 'content-type': contentType };
     const exchange: Partial<HttpExchange> = {
       method,
       path: path.replace(/\{.*/, 'k'),
       query: '',
       hasBody: true,
-      headers: new Proxy({} as HttpExchange['headers'], {
-        get: (_, name) => Reflect.get(given, name) ?? '',
-      }),
+      headers: readHeaders(given),
       remoteEndpoint: () => ({ address: '127.0.0.1', forwardedFor: () => '', certificate: '' }),
       suspend: () => () => {},
       onAborted: () => {},
