@@ -15,7 +15,9 @@ import {
   storedBytesMax, valueBytesMax,
 } from "../base/layout";
 import { readOnlyStatus } from "../base/readOnly";
-import { STATUS_OK, TYPE_EXPIRING_HASH, TYPE_SIBLINGS, TYPE_STREAM } from "../base/wire";
+import {
+  ENCODING_RAW, STATUS_OK, TYPE_EXPIRING_HASH, TYPE_SIBLINGS, TYPE_STREAM,
+} from "../base/wire";
 import { spent } from "../base/workBudget";
 import { firstDeadline, hasOnlyExpiredFields } from "../memory/deadlines";
 import { hashKey } from "../memory/hash";
@@ -80,8 +82,8 @@ import {
 import {
   CORRUPT, Entry, IS_REVEALED, IS_TOUCH, IS_WHOLE, IS_WRITTEN, PACKED_OPERATIONS_MAX, PASSES_MAX,
   USES_SLACK, adoptCurrent, checkDraftUnused, checkResult, countPasses, currentWitness, editEntry,
-  entryOf, failTooLarge, hasEntry, isCurrent, lookUpKey, markChanged, newStagedItem, openStored,
-  readEntry, setItem, stageOversized, stageValue,
+  entryOf, failTooLarge, fitsStagedItem, hasEntry, isCurrent, lookUpKey, markChanged, newStagedItem,
+  openStored, patchEntry, readEntry, setItem, stageOversized, stageValue,
 } from "./transaction";
 import {
   FOREIGN_ADDED, FOREIGN_COUNT, FOREIGN_DATA_AT, FOREIGN_DATA_LENGTH, FOREIGN_EXPIRY, FOREIGN_KEY,
@@ -470,6 +472,23 @@ export function put(valueKind: u32, at: u32, bytes: u32, expiry: u64, isCopy: bo
   putValue(valueKind, at, bytes, min<u64>(expiry, nowMs + TTL_MS_MAX));
   noteWrite(isStaging);
   if (raisesEvents(EVENTS_ALL)) notifyChange(argument, valueKind, false);
+}
+
+/** Whether the open key is a raw string of this transaction that can grow to `bytes` in place. */
+export function isPatchable(bytes: u32): bool {
+  if (!isStaging || foreignArena >= 0 || kind != ENCODING_RAW || expiryMs - 1 < nowMs) return false;
+  return isInStagingArea(item) && fitsStagedItem(item, bytes);
+}
+
+/**
+ * Like `put`, for a key that `isPatchable`. Only the bytes `[from, to)` of the value change, and
+ * they are at these offsets in scratch space.
+ */
+export function putPatch(from: u32, to: u32): void {
+  beginWriting();
+  patchEntry(entry, from, scratchAt() + from, to - from);
+  noteWrite(true);
+  if (raisesEvents(EVENTS_ALL)) notifyChange(argument, kind, false);
 }
 
 function mayBeOversized(valueKind: u32, bytes: u32): bool {

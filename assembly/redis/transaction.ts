@@ -14,8 +14,8 @@ import { sealFull } from "../memory/allocator";
 import { pin, unpin } from "../memory/epoch";
 import { isGateClosed } from "../memory/exclusiveSection";
 import {
-  ITEM_TREE, STATE_LIVE, itemBytes, itemBytesFor, itemExpiryMs, itemInlineAt, itemKind, itemVersion,
-  writeItemHeader,
+  ITEM_SHORT_VALUE_MAX, ITEM_TREE, STATE_LIVE, itemBytes, itemBytesFor, itemExpiryMs, itemInlineAt,
+  itemInlineLength, itemKind, itemVersion, writeItemHeader,
 } from "../memory/item";
 import { statedCount } from "../memory/itemStatus";
 import { clearBlockedEpoch } from "../memory/pendingItem";
@@ -395,6 +395,23 @@ export function setItem(entry: Entry, item: u32, state: u32): void {
   entry.item = item;
   entry.state |= state;
   if (item == 0) entry.expiryMs = 0;
+}
+
+/** Whether a staged item keeps its block and the form of its header with a value of `length`. */
+export function fitsStagedItem(item: u32, length: u32): bool {
+  const isLong = itemInlineLength(item) > ITEM_SHORT_VALUE_MAX;
+  return isLong == (length > ITEM_SHORT_VALUE_MAX)
+    && blockBytes(itemBytesFor(1, length)) == blockBytes(itemBytes(item));
+}
+
+/** Overwrites or extends the entry's staged value at `offset`. The result `fitsStagedItem`. */
+export function patchEntry(entry: Entry, offset: u32, at: u32, bytes: u32): void {
+  const item = entry.item;
+  const length = max<u32>(itemInlineLength(item), offset + bytes);
+  if (!ASC_NO_ASSERT) assert(offset <= itemInlineLength(item) && fitsStagedItem(item, length));
+  writeItemHeader(item, 0, 0, STATE_LIVE, 1, length, itemKind(item), 0);
+  memory.copy(itemInlineAt(item) + offset, at, bytes);
+  markChanged(entry);
 }
 
 function stageCollection(type: u32): u32 {

@@ -78,7 +78,9 @@ const network = {
   'resp-cluster-port': protocolPort('redirecting Redis Cluster clients'),
   'resp-cross-slot': setting(choiceField(CROSS_SLOT_POLICIES), 'policy', {
     defaultValue: 'writes',
-    help: 'which transactions and MSETs may span slots: plain writes, all (split) or none (refuse)',
+    help:
+      'which transactions and MSETs may span slots: only reads or only plain writes, ' +
+      'all (split) or none (refuse)',
     isDynamic: true,
   }),
   'resp-reads': setting(choiceField(READ_POLICIES), 'copy', {

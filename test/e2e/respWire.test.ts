@@ -204,6 +204,20 @@ describe('replies', () => {
     expect(await readAll(client)).toEqual([OK, '$3\r\na b\r\n', '$4\r\n\0\xff\r\n\r\n']);
   });
 
+  it('all arrive at a client that sends more than --max-pipelined before it reads', async () => {
+    const client = await open();
+    await client.call('SET', 'large', LARGE);
+    const pair = [
+      ['GET', 'large'],
+      ['SET', 'copy', LARGE],
+    ];
+    client.socket.pause();
+    const replies = client.pipeline(new Array(250).fill(pair).flat());
+    await new Promise((sent) => client.socket.write('', sent));
+    client.socket.resume();
+    expect((await replies).filter(({ text }) => text === LARGE)).toHaveLength(250);
+  });
+
   it('all arrive when they far exceed the limit on unread output', async () => {
     const client = await open();
     await client.call('SET', 'large', LARGE);

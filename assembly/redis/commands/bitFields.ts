@@ -1,17 +1,16 @@
 /** BITFIELD: integers of any width at any bit of a string, with their highest bit first. */
 import { parseNumber, parsed } from "../../base/decimal";
-import { ENCODING_RAW } from "../../base/wire";
 import { scratchAt } from "../../commands/response";
 import { SYNTAX_ERROR, choice, integerArgument, wordIndex } from "../arguments";
 import { charge } from "../context";
 import { nameEvent, silenceWrites } from "../events";
-import { READ, WRITE, expiryMs, put, selectKey } from "../keyspace";
+import { READ, WRITE, selectKey } from "../keyspace";
 import { argumentAt, argumentCount, argumentLength } from "../parser";
 import { beginError, fail, replyArray, replyInteger, replyNull, throwError } from "../reply";
 import { openString, stringLength, stringPart } from "../stringValue";
 import { ADDS, LOOKS_UP, ONE_KEY, READS, WRITES, beginGroup, command, rowFlags } from "../table";
 import { parseOffset } from "./bitmaps";
-import { checkLength, editableString } from "./strings";
+import { checkLength, editableString, isPatch, putEdited } from "./strings";
 
 /** Both are in the order of their words. */
 const OPERATIONS = "GET SET INCRBY OVERFLOW";
@@ -31,8 +30,9 @@ let isSigned: bool = false;
 let width: u32 = 0;
 let offset: u64 = 0;
 let operand: i64 = 0;
-/** The length that the string will have, and whether it has been copied to scratch space. */
-let bytes: u32 = 0;
+/** The bytes that span the fields of all writes, and whether they are in scratch space. */
+let writtenFrom: u32 = 0;
+let writtenTo: u32 = 0;
 let isEdited: bool = false;
 
 function parseType(n: u32): void {
@@ -71,8 +71,10 @@ function wrapped(number: i64): i64 {
 }
 
 function byteAt(index: u32): u64 {
-  if (index >= bytes) return 0;
-  return load<u8>(isEdited ? scratchAt() + index : stringPart(index, 1));
+  if (isEdited && index >= writtenFrom && index < writtenTo) return load<u8>(scratchAt() + index);
+  if (index >= stringLength()) return 0;
+  // The whole string may have been copied, and reading it again would overwrite the changes.
+  return load<u8>(isEdited && !isPatch ? scratchAt() + index : stringPart(index, 1));
 }
 
 /** The field's bits in a byte are this many places from their place in the number. */
@@ -91,7 +93,7 @@ function readField(): i64 {
 }
 
 function beginEditing(): void {
-  if (!isEdited) editableString(bytes);
+  if (!isEdited) editableString(writtenFrom, writtenTo);
   isEdited = true;
 }
 
@@ -131,9 +133,11 @@ function writeField(): void {
 function bitField(): void {
   let replies: u32 = 0;
   let writtenBits: u64 = 0;
+  writtenFrom = u32.MAX_VALUE;
   for (let n: u32 = 2; n < argumentCount; replies += u32(operation != OVERFLOW)) {
     n = parseOperation(n);
     if (operation == GET || operation == OVERFLOW) continue;
+    writtenFrom = min<u32>(writtenFrom, u32(offset >> 3));
     writtenBits = max<u64>(writtenBits, offset + width);
   }
   if (writtenBits != 0 && (rowFlags & WRITES) == 0) {
@@ -142,9 +146,9 @@ function bitField(): void {
   // A write reveals the value too, but Redis counts no lookup for it.
   selectKey(1, READ);
   openString(1, writtenBits == 0 ? READ : WRITE);
-  bytes = max<u32>(stringLength(), checkLength((writtenBits + 7) >> 3));
+  writtenTo = checkLength((writtenBits + 7) >> 3);
   isEdited = false;
-  if (bytes > stringLength()) beginEditing();
+  if (writtenTo > stringLength()) beginEditing();
   overflowMode = WRAP;
   // As in Redis, there is no event if all writes fail, even if the string grows.
   silenceWrites();
@@ -154,7 +158,7 @@ function bitField(): void {
     if (operation == GET) replyInteger(readField());
     else if (operation != OVERFLOW) writeField();
   }
-  if (isEdited) put(ENCODING_RAW, scratchAt(), bytes, expiryMs);
+  if (isEdited) putEdited();
 }
 
 export function addBitFieldCommands(): void {

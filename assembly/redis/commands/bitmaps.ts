@@ -2,16 +2,15 @@
 import { copyVectors } from "../../base/bytes";
 import { alignUp, pageBytes } from "../../base/layout";
 import { ENCODING_RAW } from "../../base/wire";
-import { scratchAt } from "../../commands/response";
 import { SYNTAX_ERROR, choice, integerArgument, integerIn } from "../arguments";
 import { charge, chargeBytes, temporary } from "../context";
 import { nameEvent } from "../events";
-import { AGAIN, READ, WRITE, expiryMs, put, remove, selectKey } from "../keyspace";
+import { AGAIN, READ, WRITE, put, remove, selectKey } from "../keyspace";
 import { argumentAt, argumentCount, argumentLength } from "../parser";
 import { appendText, beginError, fail, replyInteger, throwError } from "../reply";
 import { openString, stringLength, stringPart } from "../stringValue";
 import { ADDS, KEYS_FROM_SECOND, LOOKS_UP, ONE_KEY, READS, beginGroup, command } from "../table";
-import { checkLength, editableString } from "./strings";
+import { checkLength, editableString, putEdited } from "./strings";
 
 const INVALID_OFFSET = "ERR bit offset is not an integer or out of range";
 const INVALID_BIT = "ERR bit is not an integer or out of range";
@@ -61,9 +60,9 @@ function setBit(): void {
   const previous = bitAt(offset);
   // As in Redis, a write that changes nothing does not disturb a WATCH.
   if (previous != u32(bit) || bytes != stringLength()) {
-    const at = editableString(bytes) + (offset >> 3);
+    const at = editableString(offset >> 3, (offset >> 3) + 1) + (offset >> 3);
     store<u8>(at, load<u8>(at) ^ u8(((previous ^ u32(bit)) << 7) >> (offset & 7)));
-    put(ENCODING_RAW, scratchAt(), bytes, expiryMs);
+    putEdited();
   }
   replyInteger(previous);
 }

@@ -10,8 +10,8 @@ import {
 import { chargeBytes, workspace } from "../context";
 import { nameEvent, notify } from "../events";
 import {
-  NO_MISS, READ, WRITE, WRONG_TYPE, exists, expire, expiryMs, kind, notifyExpiry, open, put,
-  remove, selectKey,
+  NO_MISS, READ, WRITE, WRONG_TYPE, exists, expire, expiryMs, isPatchable, kind, notifyExpiry, open,
+  put, putPatch, remove, selectKey,
 } from "../keyspace";
 import { valueBytesLimit } from "../limits";
 import { argumentAt, argumentCount, argumentLength } from "../parser";
@@ -57,14 +57,33 @@ export function checkLength(bytes: u64): u32 {
   return u32(bytes);
 }
 
-/** Copies the open string to scratch space, and pads it with zeros to at least `bytes`. */
-export function editableString(bytes: u32): u32 {
+/** Set by `editableString`: the bytes that are in scratch space, and whether others are not. */
+let editedFrom: u32 = 0;
+let editedTo: u32 = 0;
+export let isPatch: bool = false;
+
+/**
+ * Copies at least the bytes `[from, to)` of the open string to the same offsets in scratch space,
+ * padded with zeros. `putEdited` stores them. A transaction copies no more than that of a string
+ * that it has written before, or many small edits would take quadratic time.
+ */
+export function editableString(from: u32, to: u32): u32 {
   if (exists && (kind & ENCODING_GZIP) != 0) fail("WRONGTYPE A compressed value cannot be edited");
   const at = stringValue();
-  chargeBytes(max<u32>(bytes, stringLength()));
-  if (at != scratchAt()) memory.copy(scratchAt(), at, stringLength());
-  if (bytes > stringLength()) memory.fill(scratchAt() + stringLength(), 0, bytes - stringLength());
+  const bytes = stringLength();
+  isPatch = isPatchable(max<u32>(bytes, to));
+  editedFrom = isPatch ? min<u32>(from, bytes) : 0;
+  editedTo = isPatch ? to : max<u32>(bytes, to);
+  chargeBytes(editedTo - editedFrom);
+  const copied = min<u32>(bytes, editedTo) - editedFrom;
+  if (at != scratchAt()) memory.copy(scratchAt() + editedFrom, at + editedFrom, copied);
+  if (to > bytes) memory.fill(scratchAt() + bytes, 0, to - bytes);
   return scratchAt();
+}
+
+export function putEdited(): void {
+  if (isPatch) putPatch(editedFrom, editedTo);
+  else put(ENCODING_RAW, scratchAt(), editedTo, expiryMs);
 }
 
 function putArgument(n: u32, expiry: u64): void {
@@ -255,10 +274,10 @@ function msetEx(): void {
 
 /** Writes argument `n` into the open string, and replies with its new length. */
 function patch(offset: u64, n: u32): void {
-  const bytes = max<u32>(stringLength(), checkLength(offset + argumentLength(n)));
-  const at = editableString(u32(offset));
-  copyVectors(at + u32(offset), argumentAt(n), argumentLength(n));
-  put(ENCODING_RAW, at, bytes, expiryMs);
+  const end = checkLength(offset + argumentLength(n));
+  const bytes = max<u32>(stringLength(), end);
+  copyVectors(editableString(u32(offset), end) + u32(offset), argumentAt(n), argumentLength(n));
+  putEdited();
   replyInteger(bytes);
 }
 

@@ -84,6 +84,18 @@ export function maxUnreadBytes(limits: Limits): number {
   return Math.min(2 ** 32 - 1, limits.maxBackpressureBytes + MAX_PENDING_READ_BYTES + framesBytes);
 }
 
+/** Twice as much, and the offsets into it, must stay below 2^31. */
+const MAX_BLOCKED_INPUT_BYTES = 512 * 1024 * 1024;
+
+/**
+ * The input that a Redis client may send while it does not read its replies. The buffer for it
+ * doubles as it grows, and both the old and the new one must fit into the thread's share.
+ */
+export function maxInputBeforeReading({ budget, maxPipelinedBytes }: Limits): number {
+  const affordable = Math.min((budget?.connectionBytes ?? 0) / 3, MAX_BLOCKED_INPUT_BYTES);
+  return Math.max(maxPipelinedBytes, affordable);
+}
+
 /** The size of a frame with the largest value that the node may have. */
 export function maxStoredFrameBytes(limits: Limits): number {
   return limits.maxStoredFrameBytes ?? limits.maxFrameBytes;

@@ -17,6 +17,7 @@ import { CORE_UNITS, MODE, OUTCOME, W, WORK_SLICE, type Workspace } from '../eng
 import type { ServeOptions } from './commandInput.js';
 import { type ConnectionState, mayBlock } from './connectionState.js';
 import { DirectCall } from './directCall.js';
+import { statusErrorText } from './errorReplies.js';
 import { type ParsedCommand, type Routed, SEVERAL_SLOTS } from './parsedCommand.js';
 import type { Withheld } from './replyQueue.js';
 import type { SessionOwner } from './respSession.js';
@@ -127,11 +128,13 @@ export class DirectAccess implements ServeOptions {
     if (!pipeline.handOver()) pipeline.whenHandedOver(this.#releaser(replies.withhold()));
   };
 
-  /** Encoded replies cannot be turned into errors, so a close says that the outcome is unknown. */
+  /** As in Redis, a disk's failure is an error reply, and any other unknown outcome a close. */
   #releaser(output: Withheld): Confirm {
     const client = this.#client;
     return (status) => {
-      if (status !== STATUS.OK) return client.destroy();
+      if (status === STATUS.DISK_FULL || status === STATUS.DISK_FAILED)
+        client.replies.fail(output, statusErrorText(status));
+      else if (status !== STATUS.OK) return client.destroy();
       client.replies.confirm(output);
       client.onProgress();
     };

@@ -18,7 +18,7 @@ interface Activity {
 }
 
 export class ProgressCheck {
-  /** At the last check: the bytes sent if some were waiting, and otherwise the input. */
+  /** At the last check: a measure of the input, and of the bytes sent if some were waiting. */
   #progress = 0;
   /** The number of checks in a row without progress while some was due. */
   #idleChecks = 0;
@@ -26,8 +26,9 @@ export class ProgressCheck {
   /** Returns a reason once the client has made no progress for the frame timeout. */
   run(socket: Socket, { sentBytes, commands, awaitsInput }: Activity): DropReason | undefined {
     const isUnread = socket.writableLength > 0;
+    // A client that is still sending its pipeline may read only afterwards.
     const progress = isUnread
-      ? sentBytes - socket.writableLength - unwrittenBytes(socket)
+      ? sentBytes - socket.writableLength - unwrittenBytes(socket) + inputSteps(socket.bytesRead)
       : commands + (awaitsInput && !socket.writableEnded ? inputSteps(socket.bytesRead) : 0);
     const isDue = isUnread || awaitsInput || socket.writableEnded;
     this.#idleChecks = isDue && progress === this.#progress ? this.#idleChecks + 1 : 0;

@@ -18,6 +18,7 @@ import { sendSyscall } from '../../server/ports/sendSyscall.js';
 import { descriptorOf, writeDirectly, writeStart } from '../../sockets/directSocket.js';
 import { appendReply, type Workspace } from '../engine/workspace.js';
 import type { CommandRecorder } from './commandRecorder.js';
+import { failReplies, type Output } from './failedReplies.js';
 import { EncodedReplies, type Outcome, SeveralReplies } from './serverCommand.js';
 
 /**
@@ -91,7 +92,7 @@ export function writeOutcome(writer: ReplyWriter, outcome: Outcome): void {
 
 /** Output that waits until the writes of directly run commands are confirmed. */
 export interface Withheld {
-  readonly parts: Uint8Array[];
+  parts: Output[];
   isConfirmed: boolean;
 }
 
@@ -120,6 +121,10 @@ export class ReplyQueue {
   #heldBytes = 0;
   readonly #withheld: Withheld[] = [];
   #withheldBytes = 0;
+  /** `Output.keyless` for the next flush, if it has such replies. */
+  #keyless: number[] | undefined;
+  /** After `fail`: its error, until the replies before the sequence number `end` have left. */
+  #failure: { readonly text: string; readonly end: number; readonly output: Withheld } | undefined;
   #nextToReserve = 0;
   #nextToWrite = 0;
   #mode: ReplyMode = 'ON';
@@ -182,7 +187,7 @@ export class ReplyQueue {
   confirm(withheld: Withheld): void {
     withheld.isConfirmed = true;
     while (this.#withheld[0]?.isConfirmed) {
-      for (const part of (this.#withheld.shift() as Withheld).parts) {
+      for (const { bytes: part } of (this.#withheld.shift() as Withheld).parts) {
         this.#withheldBytes -= part.length + EARLY_OVERHEAD_BYTES;
         if (!this.#socket.writable) continue;
         writeStart(this.#socket, this.#descriptor, part, part.length, sendSyscall);
@@ -191,11 +196,41 @@ export class ReplyQueue {
     }
   }
 
-  #addWithheld(parts: readonly (Uint8Array | undefined)[]): void {
-    const copy = Buffer.concat(parts.filter((part) => part !== undefined));
-    this.#withheld.at(-1)?.parts.push(copy);
-    this.#withheldBytes += copy.length + EARLY_OVERHEAD_BYTES;
-    this.#onBuffered(copy.length + EARLY_OVERHEAD_BYTES);
+  /**
+   * Replaces the replies of commands on keys by an error, from those in `withheld` on. That
+   * includes the replies that are ready but wait for earlier ones, and so those earlier ones too.
+   */
+  fail(withheld: Withheld, text: string): void {
+    const earlier = this.#failure?.output;
+    const end = this.earlyBytes + this.forwardedBytes > 0 ? this.#nextToReserve : this.#nextToWrite;
+    this.#failure = { text, end, output: this.withhold() };
+    if (earlier !== undefined) earlier.isConfirmed = true;
+    for (const later of this.#withheld.slice(this.#withheld.indexOf(withheld)))
+      later.parts = later.parts.map((part) => {
+        const failed = failReplies(part, text);
+        this.#withheldBytes += failed.bytes.length - part.bytes.length;
+        return failed;
+      });
+    this.flush();
+    this.#continueFailure();
+  }
+
+  /** Lets the failed replies go, and withholds the next ones if they have to fail too. */
+  #continueFailure(): void {
+    if (this.#failure === undefined) return;
+    const { text, end, output } = this.#failure;
+    const left = (end - this.#nextToWrite) & SEQUENCE_MASK;
+    const isOver = left === 0 || left > this.length;
+    this.#failure = isOver ? undefined : { text, end, output: this.withhold() };
+    this.confirm(output);
+  }
+
+  #addWithheld(parts: readonly (Uint8Array | undefined)[], keyless: readonly number[] = []): void {
+    const output = { bytes: Buffer.concat(parts.filter((part) => part !== undefined)), keyless };
+    const part = this.#failure ? failReplies(output, this.#failure.text) : output;
+    this.#withheld.at(-1)?.parts.push(part);
+    this.#withheldBytes += part.bytes.length + EARLY_OVERHEAD_BYTES;
+    this.#onBuffered(part.bytes.length + EARLY_OVERHEAD_BYTES);
   }
 
   #countSent(bytes: number): void {
@@ -310,13 +345,23 @@ export class ReplyQueue {
     this.#advance(sequence, writer);
   }
 
-  put(sequence: number, outcome: Outcome): void {
+  put(sequence: number, outcome: Outcome, isPush = false): void {
     // As in Redis, the confirmations of subscriptions count as pushes.
     if (outcome instanceof SeveralReplies) this.#muted?.delete(sequence);
     const writer = this.begin(sequence);
     writeOutcome(writer, outcome);
     const lookups = outcome instanceof EncodedReplies ? outcome.lookups : undefined;
+    const isKeyless = isPush || !(outcome instanceof EncodedReplies);
+    if (isKeyless && writer === this.#output && !this.#muted?.has(sequence))
+      this.#markKeyless(this.#heldBytes + this.#begunAt, this.#heldBytes + writer.at);
     this.commit(sequence, writer, lookups?.hits, lookups?.misses);
+  }
+
+  #markKeyless(at: number, end: number): void {
+    this.#keyless ??= [];
+    const runs = this.#keyless;
+    if (runs.at(-1) === at) runs[runs.length - 1] = end;
+    else runs.push(at, end);
   }
 
   #keepEarly(reply: EarlyReply): void {
@@ -372,7 +417,8 @@ export class ReplyQueue {
     const { beforeSend } = this;
     this.beforeSend = undefined;
     beforeSend?.();
-    this.#output = this.#held = undefined;
+    const keyless = this.#keyless;
+    this.#output = this.#held = this.#keyless = undefined;
     this.#heldBytes = 0;
     this.#flushTimer?.cancel();
     this.#flushTimer = undefined;
@@ -381,7 +427,10 @@ export class ReplyQueue {
     const rest = (writer?.at ?? 0) + length;
     const bytes = heldBytes + rest;
     if (this.isWithholding && bytes > 0)
-      this.#addWithheld([held?.subarray(0, heldBytes), writer?.frame(), more?.subarray(0, length)]);
+      this.#addWithheld(
+        [held?.subarray(0, heldBytes), writer?.frame(), more?.subarray(0, length)],
+        keyless,
+      );
     else if (socket.writable && bytes > 0) {
       if (held) writeStart(socket, this.#descriptor, held, heldBytes, sendSyscall);
       if (writer && more)
@@ -390,5 +439,6 @@ export class ReplyQueue {
       this.#countSent(bytes);
     }
     if (writer !== undefined) returnWriter(writer);
+    if (this.#failure !== undefined) this.#continueFailure();
   }
 }

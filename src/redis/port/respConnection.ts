@@ -16,7 +16,11 @@ import { ignore } from '../../base/ignore.js';
 import { invariant } from '../../base/invariant.js';
 import { MAX_TIMER_MS, type Timer } from '../../base/timers.js';
 import { OBJECT_BYTES } from '../../base/workBudget.js';
-import { MAX_HANDSHAKE_UNREAD_BYTES, maxUnreadBytes } from '../../pipeline/sessions/limits.js';
+import {
+  MAX_HANDSHAKE_UNREAD_BYTES,
+  maxInputBeforeReading,
+  maxUnreadBytes,
+} from '../../pipeline/sessions/limits.js';
 import type { KillFilter } from '../../pipeline/sessions/session.js';
 import { COUNTER, increment } from '../../pipeline/sharedState.js';
 import type { Request } from '../../protocol/request.js';
@@ -298,9 +302,13 @@ export class RespConnection
    */
   #hasEnoughInput(): boolean {
     const isWriting = this.login.isLoggedIn && this.socket.writableLength > 0;
-    const { maxPipelinedBytes } = this.#thread.limits;
-    const readsOn = isWriting || this.#isBlocked();
-    return this.#input.unreadBytes >= (readsOn ? maxPipelinedBytes : READ_AHEAD_BYTES);
+    const { limits } = this.#thread;
+    const { unreadBytes } = this.#input;
+    if (this.#isBlocked()) return unreadBytes >= limits.maxPipelinedBytes;
+    if (!isWriting) return unreadBytes >= READ_AHEAD_BYTES;
+    // Otherwise commands start again without the client's help.
+    const awaitsClient = this.session.isBackpressured;
+    return unreadBytes >= (awaitsClient ? maxInputBeforeReading(limits) : limits.maxPipelinedBytes);
   }
 
   #updatePause(): void {
@@ -560,8 +568,8 @@ export class RespConnection
     );
   }
 
-  complete(sequence: number, outcome: Outcome): void {
-    this.replies.put(sequence, outcome);
+  complete(sequence: number, outcome: Outcome, isPush = false): void {
+    this.replies.put(sequence, outcome, isPush);
     if (this.#isProcessing) return;
     this.sendReplies(true);
     if (this.#awaitsReplies()) this.#processSoon();
@@ -575,7 +583,7 @@ export class RespConnection
   push(message: Reply | EncodedReplies): void {
     if (this.#isClosing) return;
     if (this.replies.unsentBytes >= maxUnreadBytes(this.#thread.limits)) this.#drop('closedSlow');
-    else this.complete(this.replies.reserveForPush(), message);
+    else this.complete(this.replies.reserveForPush(), message, true);
   }
 
   onProgress(): void {

@@ -1,9 +1,9 @@
 /**
- * Runs a batch whose keys are in several slots: an MGET, MSET, DEL or EXISTS, or a transaction of
- * blind writes and expiries. Libraries send these to save round trips, and a plain client cannot
- * know that it has a cluster. Any other transaction may rely on its isolation, so it is split only
- * with `--resp-cross-slot split`. The core splits most single commands by node instead
- * (`forwardedCommands.ts`).
+ * Runs a batch whose keys are in several slots: an MGET, MSET, DEL or EXISTS, or a transaction
+ * that has only reads, or only blind writes and expiries. Libraries send these to save round trips,
+ * and a plain client cannot know that it has a cluster. Any other transaction may rely on its
+ * isolation, so it is split only with `--resp-cross-slot split`. The core splits most single
+ * commands by node instead (`forwardedCommands.ts`).
  *
  *   commands ─▶ pieces, each in one slot ─▶ one CALL for each slot ─▶ the replies, in order
  *
@@ -363,7 +363,8 @@ export function isSplit(
   const { limits, view } = client.host.thread;
   const policy = limits.respCrossSlot;
   if (policy === 'refuse' || client.redirect !== undefined) return false;
-  if (policy === 'split') return true;
+  if (policy === 'split' || commands.every(({ command }) => command.category === 'read'))
+    return true;
   // A durable database tears no transaction, whereas the slots of a batch fail one by one.
   if (name === 'exec' && isInMask(view.durable, client.database)) return false;
   return commands.every(isBatchWrite);

@@ -3,9 +3,8 @@ import type { Refusal } from '../../security/accessControl.js';
 import type { Principal } from '../../security/principal.js';
 
 /**
- * A connection that has passed the firewall, the connection limits and the TLS handshake. It is
- * closed if it sends nothing within `frameTimeoutMs` or, on a node that requires credentials, has
- * no valid login for that long.
+ * A connection that has passed the firewall, the connection limits and the TLS handshake. On a node
+ * that requires credentials, it is closed if it has no valid login for `frameTimeoutMs`.
  */
 export interface ClientConnection {
   /** Plain or TLS, with an `error` listener. The thread releases its limits when it closes. */

@@ -125,9 +125,10 @@ export class PortAcceptor {
     const check = timers.every(limits.frameTimeoutMs, () => {
       // It takes several system calls, which a short connection need not pay for.
       socket.setKeepAlive(true, KEEPALIVE_MS);
-      if (access?.requiresCredentials ? !login?.checkAccess() : socket.bytesRead === 0)
-        this.#timeOut(socket);
-      else if (!access?.requiresCredentials) check.cancel();
+      if (!access?.requiresCredentials) return check.cancel();
+      // A pool opens connections ahead of need, and a certificate logs them in without a request.
+      if (endpoint.certificate !== '' && socket.bytesRead === 0) void login?.login('');
+      if (!login?.checkAccess()) this.#timeOut(socket);
     });
     check.unref();
     socket.once('close', () => {

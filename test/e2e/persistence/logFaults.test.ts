@@ -7,6 +7,7 @@ import { setTimeout } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';
 import { ignore } from '../../../src/base/ignore.js';
 import { OP_GET } from '../../../src/protocol/wire.js';
+import { openClient } from '../../support/openClient.js';
 import { bySet } from '../../support/sets.js';
 import { upTo } from '../../support/stores.js';
 import { tempDir, useTempDir } from '../../support/tempDir.js';
@@ -159,6 +160,30 @@ describe('a full disk', () => {
     const again = await startServer({ flags: ['--data-dir', temp.dataDir] });
     expect((await http(again, '/v1/keys/key')).body).toBe('1000');
     await again.stop();
+  });
+
+  it('gives MISCONF to Redis clients, and leaves their connections usable', async () => {
+    const server = await startFaulty('pwrite64:error=ENOSPC:when=12+', '--resp-port', '0');
+    const writeUntilFailed = async (n: number): Promise<void> => {
+      const client = await openClient(server.respPort);
+      const commands = [
+        ['SELECT', 1],
+        ['INCR', n],
+        ['MULTI'],
+        ['INCR', n],
+        ['EXEC'],
+        ['SELECT', 1],
+      ];
+      let replies = '';
+      while (!replies.includes('-'))
+        replies = (await client.pipeline(commands)).map(({ raw }) => raw).join('');
+      expect(replies).toMatch(
+        /^\+OK\s+(:\d+|-MISCONF .*)\s+\+OK\s+\+QUEUED\s+(\*1\s+)?-MISCONF .*\s+\+OK\s+$/,
+      );
+      expect(await client.raw('SET', n, 0)).toMatch(/^-MISCONF /);
+      expect(await client.raw('GET', n)).toMatch(/^\$/);
+    };
+    await Promise.all(upTo(4).map(writeUntilFailed));
   });
 
   it('with on-disk-full continue, accepts writes and loads nothing after a crash', async () => {

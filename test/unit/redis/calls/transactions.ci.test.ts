@@ -4,6 +4,7 @@
 
 import { beforeAll, describe, expect, test, vi } from 'vitest';
 import type { Quota } from '../../../../src/base/databases.js';
+import { seededRandom } from '../../../../src/base/random.js';
 import * as wire from '../../../../src/protocol/wire.js';
 import { KEYSPACE_COMMANDS } from '../../../../src/redis/engine/commandTable.js';
 import { fitsArity, keysOf } from '../../../../src/redis/engine/redisCommand.js';
@@ -13,6 +14,7 @@ import type { Lane } from '../../../../src/store/lane.js';
 import { CallFixture, call } from '../../../support/callFixture.js';
 import { argumentListsOf, fillCommand } from '../../../support/commandExamples.js';
 import { MIB, Rig } from '../../../support/rig.js';
+import { replayLine, seed } from '../../../support/seed.js';
 import { TestKeyspace } from '../../../support/testKeyspace.js';
 import { encodeStub } from '../../../support/wire.js';
 
@@ -89,6 +91,44 @@ describe.each([
       expect(work / EDITS).toBeLessThan(35);
       expect(f.run(call(`${size} k`))).toEqual([`:${ELEMENTS + Math.sign(longBytes) + change}`]);
     });
+  });
+
+  test.each([
+    `append k ${'x'.repeat(200)}`,
+    'setrange k N00 x',
+    'setbit k N000 1',
+    'bitfield k incrby u8 N000 1 get u8 0',
+  ])('edits a growing string with little work each time: %.20s', async (line) => {
+    const f = await CallFixture.start();
+    const commands = times(EDITS, (n) => line.replaceAll('N', `${n + 1}`));
+    const work = f.workOf(() => expect(f.runFor(50, [requestOf(commands)])[0]).toMatch(/^[:*]/));
+    // Copying the string would cost more than 400 on average.
+    expect(work / EDITS).toBeLessThan(35);
+  });
+
+  test('edits a string as the same commands do one by one', async () => {
+    const random = seededRandom(seed);
+    const [f, alone] = [await CallFixture.start(), await CallFixture.start()];
+    // The header of an item changes its form at 64 KiB.
+    for (const size of [0, 300, 65_000]) {
+      const at = (n: number, unit = 1): number => random.below(unit * (size + 20 * n + 1));
+      const text = (): string => `${random.below(999)}`.repeat(1 + random.below(9));
+      const field = (n: number): string => `${['u5', 'i16', 'i64'][random.below(3)]} ${at(n, 8)}`;
+      const forms = [
+        () => `append k ${text()}`,
+        (n: number) => `setrange k ${at(n)} ${text()}`,
+        (n: number) => `setbit k ${at(n, 8)} ${random.below(2)}`,
+        (n: number) => `bitfield k incrby ${field(n)} 77 get ${field(n)} set ${field(n)} 3`,
+      ];
+      const edits = times(150, (n) => forms[random.below(forms.length)]?.(n) ?? '');
+      const commands = ['del k', `setrange k ${size} x`, 'pexpireat k 4000000000000', ...edits];
+      f.runFor(50, [requestOf(commands)]);
+      for (const command of commands) alone.run(call(command));
+      const state = call('digest k', 'strlen k', 'pexpiretime k');
+      expect(f.run(state), replayLine('test/unit/redis/calls/transactions.ci.test.ts')).toEqual(
+        alone.run(state),
+      );
+    }
   });
 
   test('that overflows its staging area moves to the large one, and is stored once', async () => {

@@ -6,9 +6,11 @@ import { ignore } from '../../../../src/base/ignore.js';
 import { seededRandom } from '../../../../src/base/random.js';
 import { RequestRecorder } from '../../../../src/pipeline/requestStats/recorder.js';
 import { SharedState } from '../../../../src/pipeline/sharedState.js';
+import { OK } from '../../../../src/protocol/resp/reply.js';
 import { CommandRecorder } from '../../../../src/redis/port/commandRecorder.js';
 import { CommandSeries } from '../../../../src/redis/port/recordedCommand.js';
 import { ReplyQueue } from '../../../../src/redis/port/replyQueue.js';
+import { EncodedReplies } from '../../../../src/redis/port/serverCommand.js';
 import { ManualTimers } from '../../../support/manualTimers.js';
 import { replayLine, seed } from '../../../support/seed.js';
 import { takeViolations } from '../../../support/violations.js';
@@ -51,6 +53,27 @@ test('are sent in order, whatever their sizes and those of other connections', (
     const hint = replayLine('test/unit/redis/port/replyOrder.test.ts');
     expect([writes.join('') === expected, replies.earlyBytes], hint).toEqual([true, 0]);
   }
+});
+
+test('all fail if the log refuses their writes, also those that wait for an earlier one', () => {
+  const { replies, writes } = createQueue();
+  const encoded = (text: string) => new EncodedReplies(Buffer.from(text));
+  const output = replies.withhold();
+  replies.put(replies.reserve(), OK);
+  replies.put(replies.reserve(), encoded(':1\r\n-ERR own\r\n'));
+  replies.flush();
+  const forwarded = replies.reserve();
+  replies.put(replies.reserve(), encoded('+OK\r\n+QUEUED\r\n*1\r\n:2\r\n'));
+  replies.fail(output, 'MISCONF');
+  replies.confirm(output);
+  for (const sequence of [forwarded, replies.reserve()]) {
+    replies.put(sequence, encoded(':3\r\n'));
+    replies.flush();
+  }
+  expect(writes.join('').replaceAll('\r\n', ' ')).toBe(
+    '+OK -MISCONF -ERR own -MISCONF +OK +QUEUED -MISCONF :3 ',
+  );
+  expect([replies.isWithholding, replies.unsentBytes]).toEqual([false, 0]);
 });
 
 test('need no new buffers under a steady load of large values', () => {

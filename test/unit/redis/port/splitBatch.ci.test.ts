@@ -47,6 +47,17 @@ it('splits a transaction of blind writes and expiries by default', async () => {
   expect((await send(...transaction(...writes))).at(-1)).toBe('*5 +OK +OK +OK :1 :1');
 });
 
+it('splits a transaction that only reads, also in a durable database', async () => {
+  const node = newNode();
+  vi.spyOn(node.view, 'durable', 'get').mockReturnValue(1 << 2);
+  const send = await connect(node);
+  const reads = transaction('EXISTS a', 'PTTL b', 'MGET a b', 'HLEN c');
+  for (const database of [0, 2]) {
+    const replies = await send(`SELECT ${database}`, 'MSET a 1 b 2', ...reads);
+    expect(replies.at(-1)).toBe('*4 :1 :-1 *2 $1 1 $1 2 :0');
+  }
+});
+
 it.each([
   ...['GET b', 'MGET a b', 'EXISTS b', 'INCR b', 'RPUSH b x', 'HSET b f 1', 'GETDEL b'],
   ...['SET b 1 NX', 'SET b 1 EX 60 GET', 'DELEX b IFEQ 1', 'EVAL return 1 b'],

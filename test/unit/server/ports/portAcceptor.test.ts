@@ -108,18 +108,16 @@ describe('a port refuses a socket', () => {
   });
 });
 
-describe('a port closes a connection', () => {
-  it('that stays silent, but not one that is idle after its first byte', async () => {
-    const { open, timers } = await setUp();
-    const [silent, idle] = [await open(), await open()];
-    idle.client.write('x');
-    await once(idle.socket, 'data');
-    const setKeepAlive = vi.spyOn(idle.socket, 'setKeepAlive');
-    timers.advance(3 * TIMEOUT_MS);
-    expect(setKeepAlive).toHaveBeenCalledWith(true, expect.any(Number));
-    expect([silent.socket.destroyed, idle.socket.destroyed]).toEqual([true, false]);
-  });
+it('an unused connection that needs no login stays open, under TCP keepalive', async () => {
+  const { open, timers } = await setUp();
+  const { socket } = await open();
+  const setKeepAlive = vi.spyOn(socket, 'setKeepAlive');
+  timers.advance(3 * TIMEOUT_MS);
+  expect(setKeepAlive).toHaveBeenCalledWith(true, expect.any(Number));
+  expect(socket.destroyed).toBe(false);
+});
 
+describe('a port closes a connection', () => {
   it('whose TLS handshake does not finish', async () => {
     const { open, timers } = await setUp(undefined, await makeCertificate());
     const { client, socket } = await open();
@@ -171,9 +169,9 @@ it('TLS uses ALPN, and a required certificate is a login until it expires', asyn
   expect(served).toEqual([]);
   const client = connectTls({ ...options, cert, key }).on('error', () => {});
   await expect.poll(() => served.length, FAST_POLL).toBe(1);
-  expect([client.alpnProtocol, await userOf(served[0], '')]).toEqual(['h2', 'a']);
-  timers.advance(2 * TIMEOUT_MS);
+  timers.advance(3 * TIMEOUT_MS);
   expect(served[0]?.socket.destroyed).toBe(false);
+  expect([client.alpnProtocol, await userOf(served[0], '')]).toEqual(['h2', 'a']);
   timers.nowMs = () => Date.now() + 2 * DAY_MS;
   expect(await userOf(served[0], '')).toBe('UNAUTHENTICATED');
 });
