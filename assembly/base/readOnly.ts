@@ -18,7 +18,7 @@ export function rejectWrites(status: u32): void {
   atomic.store<u32>(H_READ_ONLY_STATUS, status);
 }
 
-/** The mask of the databases that take no new writes, because they are becoming unsharded. */
+/** The mask of the databases that take no new writes, because they are being resharded. */
 @inline
 export function readOnlyDatabases(): u32 {
   return atomic.load<u32>(H_READ_ONLY_DATABASES);

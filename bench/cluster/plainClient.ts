@@ -210,6 +210,7 @@ export function everydayPlan(): Plan {
   const logged = { name: 'pipelined SET, one node with a log', open: timedSets, time: 'time' };
   return [
     [{ ...SETUPS.forwarding, hasLog: true }, [single('with data logs'), steady, rest]],
+    [{ ...SETUPS.unsharded, hasLog: true }, [single('with logs, unsharded')]],
     [SETUPS.log, [logged]],
     [LOCAL_READS_SETUP, [single('without logs, with local reads')]],
     [

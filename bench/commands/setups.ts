@@ -31,6 +31,8 @@ export interface Setup {
    * Redis primary with two replicas.
    */
   readonly isCluster?: boolean;
+  /** Leaves the cluster's databases unsharded, as by default. Otherwise they are sharded. */
+  readonly hasDefaultSharding?: boolean;
 }
 
 export const SETUPS = {
@@ -38,6 +40,7 @@ export const SETUPS = {
   arenas: { suffix: ', three arenas', flags: ['--arenas', '3'] },
   log: { suffix: ', data log', hasLog: true },
   forwarding: { suffix: ', three nodes', isCluster: true },
+  unsharded: { suffix: ', three nodes, unsharded', isCluster: true, hasDefaultSharding: true },
   quorum: {
     suffix: ', three nodes at quorum',
     isCluster: true,
@@ -62,13 +65,14 @@ export async function start(binary: Binary, setup: Setup, defer: Defer): Promise
     hasLog = false,
     threads = 1,
     isCluster = false,
+    hasDefaultSharding = false,
     memoryMb = NODE_MEMORY_MB,
   } = setup;
   if (isCluster) {
     const cluster =
       binary.system === 'redis'
         ? new RedisReplicas(binary, { hasLog }, defer)
-        : new OrlopCluster(binary, { hasLog, flags, resp: 'first' }, defer);
+        : new OrlopCluster(binary, { hasLog, flags, hasDefaultSharding, resp: 'first' }, defer);
     await cluster.start();
     return { binary, port: cluster.respPort(0), isCluster, pids: cluster.pids };
   }

@@ -90,7 +90,6 @@ data:
     max-value: 1mb
     memory: 554mb
     quota: 2=256Mi:noeviction
-    unsharded-databases: 2
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
@@ -201,7 +200,7 @@ spec:
         app.kubernetes.io/instance: orlop
         app.kubernetes.io/name: orlop
       annotations:
-        checksum/config: 1d36e2123a9840299ae29ca5164329fbbc5656320f69601f4c5629983c6764da
+        checksum/config: 9fe4df1216bb871f6a2902f2dede13f02d9024e413c680bf0345a9ecaff33221
     spec:
       serviceAccountName: orlop
       automountServiceAccountToken: true

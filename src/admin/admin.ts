@@ -18,8 +18,8 @@ import {
   submitChange,
 } from '../cluster/metadata/pendingProposals.js';
 import { isTooLargeToSplit } from '../cluster/rebalance/rangeSplitter.js';
+import { VOTE_TIMEOUT_MS } from '../cluster/rebalance/resharding.js';
 import type { MigrationProgress } from '../cluster/rebalance/streamPlan.js';
-import { VOTE_TIMEOUT_MS } from '../cluster/rebalance/unsharding.js';
 import { badRequest } from '../protocol/badRequest.js';
 import { StatusError } from '../protocol/errors.js';
 import type {
@@ -76,7 +76,13 @@ const notAMember = (id: string): StatusError =>
 const NODE_CHANGES =
   'expected {"address": "HOST:GOSSIP_PORT"}, {"id", "weight"} or {"id", "replaces"}';
 
-const UNSHARDING_POLL_MS = 20;
+const RESHARDING_POLL_MS = 20;
+const RESHARDING_RULES = {
+  beginUnsharding: 'only an empty database can become unsharded',
+  beginSharding:
+    'a database can become sharded only if it is empty, or if every member has all of its keys ' +
+    '(see "orlop cluster set-replicas")',
+};
 
 const pending = (message: string): ChangeResult => ({ isDone: false, document: { message } });
 
@@ -370,32 +376,42 @@ export class ClusterAdmin {
     return this.#submit({ kind: 'setReplicas', replicas }, copies < replicas ? { message } : {});
   }
 
+  unshard(body: unknown): Promise<ChangeResult> {
+    return this.#reshard('beginUnsharding', body);
+  }
+
+  shard(body: unknown): Promise<ChangeResult> {
+    return this.#reshard('beginSharding', body);
+  }
+
   /** Responds once all members take writes to the databases again. */
-  async unshard(body: unknown): Promise<ChangeResult> {
+  async #reshard(kind: keyof typeof RESHARDING_RULES, body: unknown): Promise<ChangeResult> {
     const expected = `expected {"databases": [<${DATABASE_RULE}>, …]}`;
     const { node, clock, timers } = this.#deps;
-    const { view, unsharding } = node;
-    const databases =
-      maskOf(parseRequest(UnshardRequest, body, expected).databases) & ~view.unsharded;
+    const { view, resharding } = node;
+    const named = maskOf(parseRequest(UnshardRequest, body, expected).databases);
+    const unchanged = (): number =>
+      named & (kind === 'beginSharding' ? view.unsharded : ~view.unsharded);
+    const databases = unchanged();
     const before = this.#topologyAsMember;
     if (databases === 0) return resultOf({ kind: 'committed', topology: before });
-    const change = { kind: 'beginUnsharding', databases } as const;
+    const change = { kind, databases };
     const problem = validateChange(before, change);
     if (problem !== undefined) throw new ChangeError(problem);
     // A mistaken number must not stop the writes of a database that is in use.
-    const reason = await unsharding.checkEmpty(before, databases);
-    if (reason) throw new ChangeError(`only an empty database can become unsharded: ${reason}`);
+    const reason = await resharding.check(before, databases);
+    if (reason) throw new ChangeError(`${RESHARDING_RULES[kind]}: ${reason}`);
     const begun = await this.#submit(change);
     if (!begun.isDone) return begun;
     const endMs = clock.monotonicMs() + 2 * VOTE_TIMEOUT_MS;
-    while (view.topology?.target.unsharding !== undefined) {
+    while (view.topology?.target.resharding !== undefined) {
       if (clock.monotonicMs() > endMs) return resultOf({ kind: 'pending' });
-      await sleep(timers, UNSHARDING_POLL_MS);
+      await sleep(timers, RESHARDING_POLL_MS);
     }
     const { topology } = this.#joined;
     // A member answers only once it acts on the outcome.
-    await unsharding.checkEmpty(topology, 0);
-    if ((databases & ~view.unsharded) === 0) return resultOf({ kind: 'committed', topology });
+    await resharding.check(topology, 0);
+    if (unchanged() === 0) return resultOf({ kind: 'committed', topology });
     throw new ChangeError(
       'nothing has changed, because a key was written, a member failed or a migration began',
     );

@@ -5,13 +5,15 @@
  * These are warnings, not health issues. Placement follows from the topology, so they do not pass
  * with time, and a rolling restart that waits for a healthy cluster would never end.
  */
+import { DATABASES, databasesIn, formatDatabases, isInMask } from '../base/databases.js';
 import { sumOf } from '../base/sum.js';
 import { divideByWeight } from '../topology/loadBounds.js';
-import { loadsOf, type Placement } from '../topology/placement.js';
-import type { Member } from '../topology/topology.js';
+import { isFullyReplicated, loadsOf, type Placement } from '../topology/placement.js';
+import type { Member, Topology } from '../topology/topology.js';
 import type { NodeStats } from './nodeStatsSchemas.js';
 
 export interface BalanceSources {
+  readonly topology?: Topology | undefined;
   readonly placement: Placement | undefined;
   /** By node id; only nodes that responded. */
   readonly stats: ReadonlyMap<string, NodeStats>;
@@ -92,4 +94,19 @@ export function balanceWarnings({ placement, stats, thresholdPercent }: BalanceS
   });
   const maxRatio = 1 + thresholdPercent / 100;
   return [shareWarnings, memoryWarnings].flatMap((of) => of(owners, copies, maxRatio));
+}
+
+/**
+ * Nodes beyond the number of copies are there to add room. A few unsharded databases beside a
+ * sharded database 0 are the usual layout for job queues, and no reason for a warning.
+ */
+export function unshardedWarnings({ topology, placement }: BalanceSources): string[] {
+  const { unsharded = 0 } = topology?.target ?? {};
+  const isUsual = !isInMask(unsharded, 0) && databasesIn(unsharded).length < DATABASES / 2;
+  if (placement === undefined || isUsual || isFullyReplicated(placement)) return [];
+  return [
+    `further nodes add no memory or throughput to an unsharded database (${formatDatabases(unsharded)}): ` +
+      `each has one master, and is whole on ${placement.copies} of the nodes. To spread one, ` +
+      'see "orlop cluster shard --help"',
+  ];
 }

@@ -71,7 +71,7 @@ export const UnshardRequest = z.strictObject({
     .array(z.int().min(0).lt(DATABASES))
     .min(1)
     .max(DATABASES)
-    .describe('Each must be empty, or unsharded already.'),
+    .describe('One that is already as requested stays unchanged.'),
 });
 
 const shard = z.int().min(0);

@@ -3,7 +3,7 @@
  * issues. A pure function of its inputs.
  */
 
-import { databasesIn } from '../base/databases.js';
+import { databasesIn, isInMask } from '../base/databases.js';
 import { percentOf, timeLeftSuffix, type WorkProgress } from '../base/progressMeter.js';
 import { slotOfDatabase } from '../base/slot.js';
 import { durableIssues } from '../cluster/durable/durableStatus.js';
@@ -30,7 +30,7 @@ import {
   type Topology,
 } from '../topology/topology.js';
 import { clusterVersionOf, highestCommonVersion, versionsOf } from '../topology/versions.js';
-import { type BalanceSources, balanceWarnings } from './balanceWarnings.js';
+import { type BalanceSources, balanceWarnings, unshardedWarnings } from './balanceWarnings.js';
 import type { NodeStats } from './nodeStatsSchemas.js';
 import { statusRemotesOf } from './remoteStatus.js';
 import { removalWarning } from './removalWarning.js';
@@ -314,10 +314,12 @@ function lagIssues(sources: StatusSources, { isUp }: Availability): string[] {
     .map(([id, ms]) => `${id} lacks writes that are ${Math.round(ms / 1000)} s old`);
 }
 
-function unshardingIssues({ topology }: StatusSources): string[] {
-  return databasesIn(topology?.target.unsharding ?? 0).map(
-    (database) => `database ${database} takes no writes while it becomes unsharded`,
-  );
+function reshardingIssues({ topology }: StatusSources): string[] {
+  const { resharding = 0, unsharded = 0 } = topology?.target ?? {};
+  return databasesIn(resharding).map((database) => {
+    const next = isInMask(unsharded, database) ? 'sharded' : 'unsharded';
+    return `database ${database} takes no writes while it becomes ${next}`;
+  });
 }
 
 function lostCopiesIssues({ topology, placement }: StatusSources): string[] {
@@ -364,7 +366,7 @@ function issuesOf(sources: StatusSources, availability: Availability | undefined
     ...(unavailable > 0 ? [`${unavailable} partitions have no reachable owner`] : []),
     ...(underReplicated > 0 ? [`${underReplicated} partitions are under-replicated`] : []),
     ...lostCopiesIssues(sources),
-    ...unshardingIssues(sources),
+    ...reshardingIssues(sources),
     ...durableIssues(topology, down, hasMajority),
     ...(hasMajority
       ? []
@@ -436,9 +438,13 @@ export function statusDocument(all: StatusSources): StatusDocument {
   const sources = withoutDeparted(all);
   const { topology, placement, cluster } = sources;
   const availability = placement && availabilityOf(placement, sources);
-  const warnings = [warningsOf, unsavedWarnings, balanceWarnings, ignoredWarnings].flatMap((of) =>
-    of(sources),
-  );
+  const warnings = [
+    warningsOf,
+    unsavedWarnings,
+    balanceWarnings,
+    unshardedWarnings,
+    ignoredWarnings,
+  ].flatMap((of) => of(sources));
   warnings.push(...nodeTexts(sources, 'quotaWarnings'));
   const reports = [...sources.stats.values()].flatMap(({ remotes = [] }) => remotes);
   const hashed = (topology?.partitioner ?? 'hash') === 'hash';

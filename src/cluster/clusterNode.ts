@@ -36,7 +36,7 @@ import { RangeReporter } from './rebalance/rangeReporter.js';
 import { RangeSplitter } from './rebalance/rangeSplitter.js';
 import { Rebalancer } from './rebalance/rebalancer.js';
 import { RequestSampleReader } from './rebalance/requestSampler.js';
-import { Unsharding } from './rebalance/unsharding.js';
+import { Resharding } from './rebalance/resharding.js';
 import type { CallLocalFrame } from './repair/batches.js';
 import { ClusterClear } from './repair/clusterClear.js';
 import { StoreJoinCheck } from './repair/storeJoinCheck.js';
@@ -65,7 +65,7 @@ export interface ClusterNode {
   readonly decommission: Decommission;
   readonly rebalancer: Rebalancer;
   readonly splitter: RangeSplitter;
-  readonly unsharding: Unsharding;
+  readonly resharding: Resharding;
   readonly links: LinkMonitor;
   readonly data: DataPlane;
   readonly handover: MasterHandover;
@@ -157,7 +157,7 @@ export function buildCluster(network: Network, options: ClusterOptions): Cluster
   });
   const clusterClear = new ClusterClear(context);
   const controller: Controller = createController(context, links, clusterClear, {
-    beforeTopology: (topology) => services.unsharding.beforeTopology(topology),
+    beforeTopology: (topology) => services.resharding.beforeTopology(topology),
     hasLostState: (id) => masters.handover.hasLostState(id),
     onEmptyState: () => data.repairs.recoveryGate.beginRecovery(),
     onUnconfirmed: (mayBeInOtherCluster, mayRejoin) => {
@@ -180,7 +180,7 @@ export function buildCluster(network: Network, options: ClusterOptions): Cluster
   const masters = createMasters(context, base);
   const services = createServices(context, network, base, masters.handover);
   const { lease, handover, failover } = masters;
-  const { rebalancer, unsharding, reporter, splitter } = services;
+  const { rebalancer, resharding, reporter, splitter } = services;
 
   watchLiveness(gossip, view);
   controller.start();
@@ -188,7 +188,7 @@ export function buildCluster(network: Network, options: ClusterOptions): Cluster
   for (const part of [gossip, rebalancer, failover, reporter, splitter]) part.start();
   const { host: address, gossipPort } = gossip.self;
   log.info({ address, gossipPort, encrypted: config.cluster.keys !== undefined }, 'gossiping');
-  const control = [rebalancer, unsharding, failover, lease, reporter, splitter, controller, gossip];
+  const control = [rebalancer, resharding, failover, lease, reporter, splitter, controller, gossip];
   return {
     ...base,
     ...services,
@@ -282,13 +282,13 @@ function createServices(
     minThreadVersion: context.topologyVersion,
     isController: () => controller.isActive,
     durable: () => data.durable,
+    hasDelivered: (id: string) => handover.hasDeliveredTo(id),
   };
-  const unsharding = new Unsharding({ ...shared, rpc: adminRpc });
+  const resharding = new Resharding({ ...shared, rpc: adminRpc });
   const ownAddress = endpointOfMember(gossip.self);
   const joinService = new JoinService({ ...shared, rpc: adminRpc, discovery, ownAddress });
   const decommission = new Decommission({
     ...shared,
-    hasDelivered: (id) => handover.hasDeliveredTo(id),
     hasHandedOver: () => data.cleanup.hasHandedOver(),
     isRecovering: (id) => progress.peers.isRecovering(id),
     isRaftVoter: () => strong?.isVoter === true,
@@ -322,7 +322,7 @@ function createServices(
     hotRequestsPerSecond: config.cluster.splitRequestsPerSecond,
     thresholdPercent: config.cluster.rebalancePercent,
   });
-  return { unsharding, joinService, decommission, rebalancer, reporter, splitter };
+  return { resharding, joinService, decommission, rebalancer, reporter, splitter };
 }
 
 const RESTORATION_POLL_MS = 50;

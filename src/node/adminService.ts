@@ -193,6 +193,7 @@ export class AdminService {
     raiseVersion: (request) =>
       this.#standalone?.raise(request) ?? this.#clusterAdmin.raiseVersion(request),
     setReplicas: (request) => this.#clusterAdmin.setReplicas(request),
+    shard: (request) => this.#clusterAdmin.shard(request),
     unshard: (request) => this.#clusterAdmin.unshard(request),
     splitRange: (request) => this.#clusterAdmin.splitRange(request),
     getMetrics: async ({ scope }) => {

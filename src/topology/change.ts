@@ -36,10 +36,10 @@ export type Change =
   | { readonly kind: 'replace'; readonly id: string; readonly member: Member }
   | { readonly kind: 'setWeight'; readonly id: string; readonly weight: number }
   | { readonly kind: 'setReplicas'; readonly replicas: number }
-  /** Stops the writes to a mask of databases; see `cluster/rebalance/unsharding.ts`. */
-  | { readonly kind: 'beginUnsharding'; readonly databases: number }
+  /** Stops the writes to a mask of databases; see `cluster/rebalance/resharding.ts`. */
+  | { readonly kind: 'beginUnsharding' | 'beginSharding'; readonly databases: number }
   /** Ignored if the topology has changed since `version`, under which they were checked. */
-  | { readonly kind: 'endUnsharding'; readonly version: number; readonly areEmpty: boolean }
+  | { readonly kind: 'endResharding'; readonly version: number; readonly areReady: boolean }
   /**
    * Revokes or restores a node's eligibility to be a master. With `version`, it is ignored if the
    * topology has changed since.
@@ -146,24 +146,26 @@ function admitMember({ target: layout, previous, version }: Topology, member: Me
     : withMember(layout, requireValidHost(updated));
 }
 
-function beginUnsharding({ target, previous, partitioner }: Topology, databases: number): Layout {
-  const { unsharded = 0, unsharding = 0 } = target;
-  const added = databases & ~unsharded & ~unsharding;
+function beginResharding({ target, previous, partitioner }: Topology, databases: number): Layout {
+  const { resharding = 0 } = target;
+  const added = databases & ~resharding;
   if (added === 0) return target;
   if (partitioner !== 'hash')
     throw new ChangeError('the range partitioner has no unsharded databases');
   if (previous !== undefined) throw new ChangeError('a migration is running: try again after it');
-  return { ...target, unsharding: unsharding | added };
+  return { ...target, resharding: resharding | added };
 }
 
-/** No slot changes its owners, so nothing migrates. A key needs the same slot in both layouts. */
-function endUnsharding(before: Topology, version: number, areEmpty: boolean): Topology {
-  const { unsharding, ...target } = before.target;
-  if (unsharding === undefined || version !== before.version) return before;
+/** Nothing migrates, because the databases are empty, or their keys are on every member. */
+function endResharding(before: Topology, version: number, areReady: boolean): Topology {
+  const { resharding, ...target } = before.target;
+  if (resharding === undefined || version !== before.version) return before;
   const next = { ...successorOf(before), target };
-  if (!areEmpty || before.previous !== undefined) return next;
+  if (!areReady || before.previous !== undefined) return next;
   const epoch = target.members.length > 1 ? next.version : next.epoch;
-  return { ...next, epoch, target: { ...target, unsharded: (target.unsharded ?? 0) | unsharding } };
+  const { unsharded: old = 0, ...rest } = target;
+  const unsharded = old ^ resharding;
+  return { ...next, epoch, target: { ...rest, ...(unsharded !== 0 && { unsharded }) } };
 }
 
 /** A comparable key of the layout fields that determine ownership, ignoring owner order. */
@@ -323,6 +325,7 @@ function admit(before: Topology, member: Member, replaced?: string): Topology {
  */
 export function applyChange(before: Topology, change: Change): Topology {
   const { target, version } = before;
+  const { unsharded = 0 } = target;
   switch (change.kind) {
     case 'admit':
       return admit(before, change.member);
@@ -339,9 +342,11 @@ export function applyChange(before: Topology, change: Change): Topology {
       if (change.replicas === target.replicas) return before;
       return withTarget(before, { ...target, replicas: change.replicas });
     case 'beginUnsharding':
-      return withTarget(before, beginUnsharding(before, change.databases));
-    case 'endUnsharding':
-      return endUnsharding(before, change.version, change.areEmpty);
+      return withTarget(before, beginResharding(before, change.databases & ~unsharded));
+    case 'beginSharding':
+      return withTarget(before, beginResharding(before, change.databases & unsharded));
+    case 'endResharding':
+      return endResharding(before, change.version, change.areReady);
     case 'setDemoted':
       if ((change.version ?? version) !== version) return before;
       return changeDemotion(before, change.id, change.demoted);

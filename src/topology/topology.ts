@@ -75,8 +75,8 @@ export interface Layout {
   readonly ranges: readonly KeyRange[];
   /** The mask of the databases whose keys all have one slot. Absent if none. */
   readonly unsharded?: number;
-  /** The mask of those that take no writes until they are found empty or not. Absent if none. */
-  readonly unsharding?: number;
+  /** The mask of those that take no writes while they change sides. Absent if none. */
+  readonly resharding?: number;
 }
 
 /** One shard of the strong keyspace: the slots whose number modulo the shard count is its index. */
@@ -241,7 +241,7 @@ function validateLayout(layout: Layout, partitioner: Partitioner): string | unde
   if (!isIntegerIn(layout.replicas, 1, MAX_REPLICAS))
     return `expected 1 to ${MAX_REPLICAS} replicas`;
   const maxUnsharded = partitioner === 'hash' ? ALL_DATABASES : 0;
-  const masks = [layout.unsharded, layout.unsharding];
+  const masks = [layout.unsharded, layout.resharding];
   if (masks.some((mask) => mask !== undefined && !isIntegerIn(mask, 1, maxUnsharded)))
     return 'invalid unsharded databases';
   if (partitioner === 'range')

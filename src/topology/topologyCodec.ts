@@ -18,7 +18,7 @@
  *   +----------+-------+---------+--------+- - - - - -+- - - - -+- - - - +
  *
  * The mask of the unsharded databases is present if bit 0 of the flags is set. With bit 1, that
- * of the databases which are becoming unsharded comes next. A reader that does
+ * of the databases which are becoming unsharded or sharded comes next. A reader that does
  * not know a flag must reject the topology, because it would compute other owners.
  *
  * A member, and a range:
@@ -63,7 +63,7 @@ export const MAX_TOPOLOGY_BYTES = 120 * 1024;
 const STRATEGIES: readonly Strategy[] = ['multi-master', 'primary-replica', 'chain'];
 const PARTITIONERS: readonly Partitioner[] = ['hash', 'range'];
 const HAS_UNSHARDED = 1 << 0;
-const HAS_UNSHARDING = 1 << 1;
+const HAS_RESHARDING = 1 << 1;
 const DEMOTED = 1 << 0;
 const HAS_CLIENT_ADDRESS = 1 << 1;
 const HAS_VERSIONS = 1 << 2;
@@ -124,11 +124,11 @@ export function readMember(reader: FieldReader): Member {
 
 function writeLayout(writer: FieldWriter, layout: Layout): void {
   writer.u8(layout.replicas);
-  writer.u8((layout.unsharded ? HAS_UNSHARDED : 0) | (layout.unsharding ? HAS_UNSHARDING : 0));
+  writer.u8((layout.unsharded ? HAS_UNSHARDED : 0) | (layout.resharding ? HAS_RESHARDING : 0));
   writer.u16(layout.members.length);
   writer.u16(layout.ranges.length);
   if (layout.unsharded !== undefined) writer.u16(layout.unsharded);
-  if (layout.unsharding !== undefined) writer.u16(layout.unsharding);
+  if (layout.resharding !== undefined) writer.u16(layout.resharding);
   for (const member of layout.members) writeMember(writer, member);
   for (const { id, from } of layout.ranges) {
     writer.u32(id);
@@ -147,14 +147,14 @@ function readRange(reader: FieldReader): KeyRange {
 function readLayout(reader: FieldReader): Layout {
   const replicas = reader.u8();
   const flags = reader.u8();
-  if (flags >= 2 * HAS_UNSHARDING) throw new FormatError('layout has unknown flags');
+  if (flags >= 2 * HAS_RESHARDING) throw new FormatError('layout has unknown flags');
   const memberCount = reader.u16();
   const rangeCount = reader.u16();
   if (memberCount > MAX_MEMBERS) throw new FormatError(`${memberCount} members`);
   if (rangeCount > MAX_RANGES) throw new FormatError(`${rangeCount} ranges`);
   const optional = {
     ...((flags & HAS_UNSHARDED) !== 0 && { unsharded: reader.u16() }),
-    ...((flags & HAS_UNSHARDING) !== 0 && { unsharding: reader.u16() }),
+    ...((flags & HAS_RESHARDING) !== 0 && { resharding: reader.u16() }),
   };
   const members = Array.from({ length: memberCount }, () => readMember(reader));
   const ranges = Array.from({ length: rangeCount }, () => readRange(reader));

@@ -444,6 +444,7 @@ describe('upgrade.yml', () => {
   });
 
   it('changes the copies and unshards a database with site.yml', async () => {
+    await ssh('cache-1', 'orlop cluster shard all --timeout 60s');
     const orlop_settings = { ...SETTINGS, 'unsharded-databases': '2,9' };
     // The second run restores what the later tests expect.
     for (const replicas of [2, 3]) {

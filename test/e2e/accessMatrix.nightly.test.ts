@@ -199,6 +199,7 @@ const ROUTE_NEEDS: Readonly<Record<string, string>> = {
   'POST /cache/cluster/raise-version': 'admin',
   'POST /cache/cluster/replicas': 'admin',
   'POST /cache/cluster/unshard': 'admin',
+  'POST /cache/cluster/shard': 'admin',
   'GET /cache/partitioning': 'monitor',
   'POST /cache/partitioning': 'admin',
   'GET /cache/replication': 'monitor',

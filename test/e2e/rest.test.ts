@@ -483,6 +483,7 @@ it('every route responds as the document says', async () => {
   expect((await api('POST /cache/cluster/replicas', { replicas: 8 })).status).toBe(400);
   expect((await api('POST /cache/cluster/unshard', { databases: [16] })).status).toBe(400);
   expect((await api('POST /cache/cluster/unshard', { databases: [2] })).text).toMatch('range');
+  await succeed('POST /cache/cluster/shard', { databases: [2] });
   await succeed('POST /cache/cluster/rebalance', {});
   await succeed('POST /cache/cluster/rebalance', { rate: 1024 * 1024 });
   await succeed('POST /v1/settings', { settings: { 'slowlog-threshold': '1s' } });

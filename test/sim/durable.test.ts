@@ -1,6 +1,6 @@
 /** Durable databases in planned changes and chosen faults. `queueScenario.ts` has random ones. */
 import { afterEach, beforeAll, describe, expect, it } from 'vitest';
-import { clearTarget, isInMask } from '../../src/base/databases.js';
+import { clearTarget, isInMask, storedKey } from '../../src/base/databases.js';
 import { ignore } from '../../src/base/ignore.js';
 import { statusName } from '../../src/protocol/status.js';
 import * as wire from '../../src/protocol/wire.js';
@@ -445,7 +445,7 @@ describe('a database that becomes unsharded', () => {
   function begin({ cluster, world }: Fixture, via: string, database: number): void {
     const node = cluster.node(via);
     node.cluster.metadata.propose({ kind: 'beginUnsharding', databases: 1 << database });
-    while (node.view.topology?.target.unsharding === undefined) world.run(1);
+    while (node.view.topology?.target.resharding === undefined) world.run(1);
   }
 
   it.each(nightlyAfterFirst(['multi-master', 'primary-replica', 'chain']))(
@@ -486,7 +486,7 @@ describe('a database that becomes unsharded', () => {
     begin(fixture, other, 2);
     await fixture.cluster.stop(controller, 'SIGKILL');
     const { view } = fixture.cluster.node(other);
-    await fixture.workload.waitWhile(() => view.topology?.target.unsharding?.toString());
+    await fixture.workload.waitWhile(() => view.topology?.target.resharding?.toString());
     await fixture.cluster.sleep(100);
     expect([view.unsharded, await fixture.set(other, 'k')]).toEqual([0, 'OK']);
   });
@@ -504,5 +504,65 @@ describe('a database that becomes unsharded', () => {
     await fixture.cluster.stop((await fixture.roles())[0], 'SIGKILL');
     await fixture.cluster.sleep(DEMOTION_MS);
     await fixture.workload.check();
+  });
+});
+
+describe('a database that becomes sharded', () => {
+  const KEYS = Array.from({ length: 30 }, (_, n) => `k${n}`);
+
+  function propose({ cluster }: Fixture) {
+    const node = cluster.node(cluster.members[0] as string);
+    node.cluster.metadata.propose({ kind: 'beginSharding', databases: 1 << 2 });
+    return node.view;
+  }
+
+  it.each([
+    ['a cache', undefined],
+    ['a durable database @nightly', ONE_QUEUE.quota],
+    ['a durable database beside a sharded one', '2=2mb:noeviction,3=2mb:noeviction'],
+  ])('keeps each racing increment of %s, also through a crash', async (_, quota) => {
+    const fixture = await Fixture.start(3, { quota }, 1);
+    const { cluster } = fixture;
+    const [master, other] = await fixture.roles();
+    const counts = KEYS.map(() => 0);
+    const statuses = new Set<string>();
+    let view: ReturnType<typeof propose> | undefined;
+    for (let n = 0, left = 150; left > 0; n++) {
+      if (n === 60) view = propose(fixture);
+      if (view?.unsharded === 0) left--;
+      const at = n % KEYS.length;
+      const request = { ...callRequest(0, [['INCR', KEYS[at] as string]]), database: 2 };
+      cluster.node(cluster.members[(n % 4) % 3] as string).send(request, ({ status }) => {
+        statuses.add(statusName(status));
+        if (statusName(status) === 'OK') counts[at] = (counts[at] ?? 0) + 1;
+      });
+      expect(n).toBeLessThan(2000);
+      await cluster.sleep(2);
+    }
+    await fixture.stabilize();
+    await cluster.sleep(500);
+    expect([...statuses].sort()).toEqual(['OK', 'UNAVAILABLE']);
+    const mastersOf = (key: string) => view?.masterOf(storedKey(2, Buffer.from(key)))?.id;
+    expect(new Set(KEYS.map(mastersOf)).size).toBe(3);
+    await cluster.stop(master, 'SIGKILL');
+    await cluster.sleep(DEMOTION_MS);
+    for (const [at, key] of KEYS.entries())
+      expect(await fixture.run(other, `INCR ${key}`)).toBe(`OK :${(counts[at] ?? 0) + 1}`);
+  });
+
+  it('must be empty if some member lacks its keys', async () => {
+    const fixture = await Fixture.start(3, { quota: undefined, replicas: '2' });
+    const [master] = await fixture.roles();
+    const shard = async (): Promise<number> => {
+      const view = propose(fixture);
+      // The votes are promises, which settle only between the steps.
+      for (let n = 0; n < 10; n++) await fixture.cluster.sleep(100);
+      return view.unsharded;
+    };
+    await fixture.set(master, 'k');
+    expect(await shard()).toBe(1 << 2);
+    await fixture.send(master, { opcode: wire.OP_DELETE, key: 'k' });
+    await fixture.cluster.sleep(500);
+    expect([await shard(), await fixture.set(master, 'k')]).toEqual([0, 'OK']);
   });
 });

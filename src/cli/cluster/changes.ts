@@ -1,6 +1,6 @@
 /** The `orlop cluster` subcommands that change the cluster, each through one admin API request. */
 import { MAX_CLUSTER_VERSION } from '../../base/clusterVersion.js';
-import { DATABASE_RULE, isDatabase } from '../../base/databases.js';
+import { DATABASE_RULE, databasesIn, parseDatabases } from '../../base/databases.js';
 import { InputError } from '../../base/errors.js';
 import { formatSize, parseSize } from '../../base/sizes.js';
 import { MIGRATION_RATE_MAX, MIGRATION_RATE_MIN } from '../../config/clusterSettings.js';
@@ -98,9 +98,10 @@ export async function forgetNode(shell: Shell<RemovalFlags>, id: string): Promis
   await applyChange(removalPath(id, shell.flags), { method: 'DELETE' }, target);
 }
 
-function parseDatabase(text: string): number {
-  if (/^ *\d+ *$/.test(text) && isDatabase(Number(text))) return Number(text);
-  throw new InputError(`"${text}" is not a database: expected ${DATABASE_RULE}`);
+function parseDatabaseList(text: string): number[] {
+  const mask = parseDatabases(text);
+  if (mask) return databasesIn(mask);
+  throw new InputError(`"${text}" is not all or a list of databases, each ${DATABASE_RULE}`);
 }
 
 function parseShard(text: string): number {
@@ -155,11 +156,21 @@ function definePlacementChanges(cluster: CliCommand): void {
   subcommand(cluster, 'unshard', 'make empty databases unsharded')
     .description(
       'Gives all keys of a database one master, so that scripts and transactions need no hash ' +
-        'tags. The database must be empty, and all members up. This cannot be undone.',
+        'tags. The database must be empty, and all members up.',
     )
-    .argument('<databases>', 'database numbers, separated by commas')
+    .argument('<databases>', 'database numbers, separated by commas, or all')
     .handle((shell: ClientShell, text: string) =>
-      post('/cache/cluster/unshard', { databases: text.split(',').map(parseDatabase) }, shell),
+      post('/cache/cluster/unshard', { databases: parseDatabaseList(text) }, shell),
+    );
+  subcommand(cluster, 'shard', 'make databases sharded')
+    .description(
+      'Spreads the keys of a database over all nodes. Scripts and transactions then need hash ' +
+        'tags. All members must be up, and the database refuses writes for a moment. With more ' +
+        'nodes than copies, it must be empty, or "set-replicas" must first give every node all keys.',
+    )
+    .argument('<databases>', 'database numbers, separated by commas, or all')
+    .handle((shell: ClientShell, text: string) =>
+      post('/cache/cluster/shard', { databases: parseDatabaseList(text) }, shell),
     );
   subcommand(cluster, 'split', 'split a range')
     .description('Splits a range at a key. Requires the range partitioner.')

@@ -2,6 +2,7 @@
  * The read-only `orlop cluster` subcommands. They try each address in turn: any node can report on
  * the cluster, and the first may be down.
  */
+
 import { formatDuration } from '../../base/durations.js';
 import { InputError } from '../../base/errors.js';
 import { endpointOf } from '../../base/hosts.js';
@@ -14,6 +15,7 @@ import type {
   StatusDocument,
   StatusNode,
 } from '../../protocol/http/clusterDocuments.js';
+import { summarizeUnsharded } from '../../protocol/http/unshardedSummary.js';
 import type { ClientShell, ConnectionFlags } from '../connectionFlags.js';
 import { print, printResult, type Shell } from '../context.js';
 import { EXIT } from '../exitCodes.js';
@@ -120,10 +122,7 @@ function statusText(status: StatusDocument): string {
     summaryText(status),
     ...(keys === null ? [] : [`distinct keys: ${keys}`]),
     ...rangesText(partitioning),
-    ...(partitioning.unsharded_databases ?? []).map(
-      ({ database, slot, owners }) =>
-        `unsharded database ${database}: slot ${slot}, on ${owners.join(', ')}`,
-    ),
+    ...summarizeUnsharded(status, ', '),
     ...versionText(status),
     '',
     nodesText(status),

@@ -43,7 +43,7 @@ export function define(cluster: CliCommand): void {
     .summary('print the slot of a key')
     .description(
       'Prints which of the 16384 slots a key belongs to. Does not connect to a node. ' +
-        '"orlop cluster status" has the slot of each unsharded database.',
+        '"orlop cluster status --json" has the slot of each unsharded database.',
     )
     .argument('<key>', 'the key, as text')
     .option('--json', 'print JSON')

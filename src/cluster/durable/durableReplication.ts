@@ -76,6 +76,8 @@ interface Term extends TermState, ConsentTerm {
   /** The first round that began after all threads had the topology. */
   firstRound: number | undefined;
   isSettled: boolean;
+  /** See `TakeoverOptions`. It holds until this node has taken over all of its partitions. */
+  hasNewKeys: boolean;
   /** Whether each peer has settled; see `askAll`. */
   readonly settledPeers: Map<string, boolean>;
   takeovers: number;
@@ -98,8 +100,13 @@ const LISTS_DURABLE_SINCE = 3;
  * Identifies how keys are divided into partitions. Two terms with the same scheme put each key into
  * the same partition, so a master can go on from one to the other without a takeover.
  */
-const schemeOf = ({ topology: { cluster, target }, databases }: Term): string =>
-  `${cluster} ${databases} ${databases & (target.unsharded ?? 0)} ${target.ranges.length}`;
+function schemeOf(term: Term): string {
+  const { cluster, target } = term.topology;
+  return `${cluster} ${term.databases} ${unshardedIn(term)} ${target.ranges.length}`;
+}
+
+const unshardedIn = ({ topology, databases }: Term): number =>
+  databases & (topology.target.unsharded ?? 0);
 
 export class DurableReplication {
   readonly consent: MasterConsent;
@@ -312,6 +319,7 @@ export class DurableReplication {
       startMs: clock.monotonicMs(),
       firstRound: undefined,
       isSettled: false,
+      hasNewKeys: false,
       settledPeers: new Map(),
       promises: new Map(),
       takeovers: 0,
@@ -335,8 +343,11 @@ export class DurableReplication {
     // After a skipped version this node keeps no partition, because another node may have been the
     // master in between. It has to take them all over again.
     const isNext = term.topology.version === before.topology.version + 1;
+    const isSharded = (unshardedIn(before) & ~unshardedIn(term) & term.databases) !== 0;
+    term.hasNewKeys = isSharded || (before.hasNewKeys && this.#master.sets.size < before.own.size);
     this.#master.retain(isNext && schemeOf(term) === schemeOf(before) ? term.own : new Map());
-    if (term.databases !== before.databases) this.#noteOrigins(before.topology, before.sets);
+    if (term.databases !== before.databases || isSharded)
+      this.#noteOrigins(before.topology, before.sets);
     this.#forwarder.setPeers(view.peers);
     this.#unsteadySinceMs = undefined;
     this.#publish(term.startMs);
@@ -529,6 +540,7 @@ export class DurableReplication {
       sets,
       followerOf: master.followerOf,
       digest: term.digest,
+      hasNewKeys: term.hasNewKeys,
       firstTopology: this.#firstTopology,
       stamps: this.#stamps,
       shouldContinue: () => this.#term === term && !this.#isStopped,

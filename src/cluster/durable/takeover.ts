@@ -70,6 +70,8 @@ import type { StampExchange } from './stampExchange.js';
 export interface TakeoverOptions {
   readonly topology: Topology;
   readonly digest: string;
+  /** A database has become sharded, so the partitions have keys that their entries do not show. */
+  readonly hasNewKeys: boolean;
   /** The first topology with a durable database that this run of the node has had. */
   readonly firstTopology: Pick<Topology, 'version'>;
   readonly sets: ReadonlyMap<number, ReplicaSet>;
@@ -380,7 +382,8 @@ export class Takeover {
       invariant(own.term < this.#term, 'a takeover begins a higher term');
       // The copies of a database that has just become durable may differ. An unknown previous
       // position makes the followers compare their keys.
-      return createEntry(partition, own.databases === databases ? own : UNKNOWN, complete);
+      const isKnown = own.databases === databases && !this.#options.hasNewKeys;
+      return createEntry(partition, isKnown ? own : UNKNOWN, complete);
     });
     yield* this.#apply({ preamble: NO_BYTES, entries });
     if ((yield* suspend<number>((done) => pipeline.whenLogged(done))) !== STATUS.OK) interrupt();

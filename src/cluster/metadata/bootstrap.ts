@@ -49,7 +49,10 @@ export function ignoredSettings(
     if (name !== 'unsharded-databases') return warning(value, actual);
     const listOf = (mask: unknown): string => formatDatabases(Number(mask));
     const missing = Number(value) & ~Number(actual);
-    return warning(listOf(value), listOf(actual), missing ? `unshard ${listOf(missing)}` : '');
+    const command = missing
+      ? `unshard ${listOf(missing)}`
+      : `shard ${listOf(Number(actual) & ~Number(value))}`;
+    return warning(listOf(value), listOf(actual), command);
   });
 }
 

@@ -28,7 +28,7 @@ export interface ClusterMethods {
     result: Consent;
   };
   leave: { args: null; result: Consent & { readonly waitsFor?: string | undefined } };
-  /** Whether the node has no keys in a mask of databases, once it acts on this topology. */
+  /** The node's vote on resharding a mask of databases, once it acts on this topology. */
   isEmpty: { args: { cluster: string; version: number; databases: number }; result: boolean };
   /** The output of `encodeLoads`. */
   ranges: { args: null; result: object };

@@ -144,7 +144,7 @@ export function Unshard() {
         required
       />
       <Notice tone="warn">
-        This cannot be undone, and the database must then fit on one node.
+        The database must then fit on one node. <code>orlop cluster shard</code> is the way back.
       </Notice>
     </Action>
   );

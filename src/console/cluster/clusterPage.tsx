@@ -4,6 +4,7 @@ import type {
   StatusNode,
   StatusShard,
 } from '../../protocol/http/clusterDocuments.js';
+import { summarizeUnsharded } from '../../protocol/http/unshardedSummary.js';
 import { STATUS_PATH } from '../api/clusterPaths.js';
 import { useJson } from '../api/resource.js';
 import {
@@ -120,9 +121,7 @@ function ClusterView({ status }: { status: StatusDocument }) {
   const placement = [
     `${copies} ${copies === 1 ? 'copy' : 'copies'} of each key`,
     strategy,
-    ...(status.partitioning.unsharded_databases ?? []).map(
-      ({ database, owners }) => `unsharded database ${database} on ${owners.join(' › ')}`,
-    ),
+    ...summarizeUnsharded(status, ' › '),
   ].join(', ');
   const ids = status.nodes.map(({ id }) => id).sort();
   const nodes = status.nodes

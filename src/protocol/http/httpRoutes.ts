@@ -87,6 +87,7 @@ const ROWS = {
   raiseVersion: ['POST', '/cache/cluster/raise-version', 'raise_version', 'admin', 'route'],
   setReplicas: ['POST', '/cache/cluster/replicas', 'set_replicas', 'admin', 'route'],
   unshard: ['POST', '/cache/cluster/unshard', 'unshard', 'admin', 'route'],
+  shard: ['POST', '/cache/cluster/shard', 'shard', 'admin', 'route'],
   getPartitioning: ['GET', '/cache/partitioning', 'partitioning', 'monitor', 'route'],
   splitRange: ['POST', '/cache/partitioning', 'change_partitioning', 'admin', 'route'],
   getReplication: ['GET', '/cache/replication', 'replication', 'monitor', 'route'],

@@ -141,6 +141,7 @@ export function adminRoutes(deps: RouteDeps) {
     raiseVersion: post('raiseVersion'),
     setReplicas: post('setReplicas'),
     unshard: post('unshard'),
+    shard: post('shard'),
     splitRange: post('splitRange'),
     getMetrics: handler(async ({ exchange: { query } }) => {
       const { contentType, body } = await handleAdmin('getMetrics', { scope: parseScope(query) });

@@ -20,13 +20,13 @@ const INTERPRETERS: Readonly<Record<string, string>> = {
 };
 
 /** Resolves to the program's output. */
-async function runProgram(name: string, ...args: string[]): Promise<string> {
+export async function runProgram(name: string, ...args: string[]): Promise<string> {
   const path = fileURLToPath(new URL(`frameworks/${name}`, import.meta.url));
   const interpreter = INTERPRETERS[extname(name)] as string;
   return (await promisify(execFile)(interpreter, [path, ...args], { timeout: 240_000 })).stdout;
 }
 
-const urlsOf = (deployment: Deployment): string[] =>
+export const urlsOf = (deployment: Deployment): string[] =>
   [0, 1].map((n) => urlOf(portAt(deployment, n)));
 
 export function describeFrameworks(deployment: Deployment): void {

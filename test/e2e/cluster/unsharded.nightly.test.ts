@@ -62,7 +62,7 @@ it('each database has its own master, and only its owners hold its keys', async 
   await cluster.waitUntilRecovered();
   expect((await ownersOf(0))[0]).not.toBe((await ownersOf(2))[0]);
   const { stdout } = await cli(cluster.at(0), 'cluster', 'status');
-  expect(stdout).toMatch(/^unsharded database 2: slot 2560, on [abc], [abc]$/m);
+  expect(stdout).toMatch(/^unsharded database 2 on [abc], [abc]$/m);
   const client = await through(0);
   await expect.poll(() => client.call('MSET', ...KEYS.flatMap((key) => [key, 0]))).toBe('OK');
   await expectOnlyOnOwners();

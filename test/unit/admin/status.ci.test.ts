@@ -46,6 +46,20 @@ function fourWith(replicas: number): Topology {
   return { ...four, target: { ...four.target, replicas } };
 }
 
+test.each([
+  { replicas: 3, unsharded: 0xffff, warnings: [/^further nodes add no .*\(all\).* on 3 of/] },
+  { replicas: 3, unsharded: 0b101, warnings: [/\(0,2\).*"orlop cluster shard/] },
+  { replicas: 3, unsharded: 0b100, warnings: [] },
+  { replicas: 4, unsharded: 0xffff, warnings: [] },
+])('says when further nodes cannot help unsharded databases: %o', (it) => {
+  const four = fourWith(it.replicas);
+  const topology = { ...four, target: { ...four.target, unsharded: it.unsharded } };
+  const views = [...'abcd'].map((id) => memberView(id));
+  const { overall, warnings = [] } = statusDocument(sourcesOf(topology, views)).health;
+  expect(overall).toBe('healthy');
+  expect(warnings).toEqual(it.warnings.map((text) => expect.stringMatching(text)));
+});
+
 describe('the warning before a removal', () => {
   function warningOfA(topology: Topology, down: string, recovering = ''): string | undefined {
     const views = [...'abcd'].map((id) => memberView(id, down.includes(id) ? 'dead' : 'alive'));

@@ -13,7 +13,7 @@ const after = (ids: string, ...changes: Change[]) =>
   );
 const TWO: Change = { kind: 'setReplicas', replicas: 2 };
 const BEGIN: Change = { kind: 'beginUnsharding', databases: 4 };
-const end = (version: number): Change => ({ kind: 'endUnsharding', version, areEmpty: true });
+const end = (version: number): Change => ({ kind: 'endResharding', version, areReady: true });
 
 it('fewer copies are no loss, and the owners that stay compare theirs first', () => {
   expect(after('abc', TWO).lostCopies).toBeUndefined();
@@ -26,9 +26,15 @@ it('a single node changes without a migration or a new epoch', () => {
   expect([previous, epoch, target.replicas, target.unsharded]).toEqual([undefined, 1, 2, 4]);
 });
 
-it('votes for unsharding count only for their topology, and not in a migration', () => {
-  expect(after('abc', BEGIN, TWO, end(2)).target.unsharding).toBe(4);
-  const { unsharding, unsharded } = after('abc', BEGIN, TWO, end(3)).target;
-  expect([unsharding, unsharded]).toEqual([undefined, undefined]);
+it('votes for resharding count only for their topology, and not in a migration', () => {
+  expect(after('abc', BEGIN, TWO, end(2)).target.resharding).toBe(4);
+  const { resharding, unsharded } = after('abc', BEGIN, TWO, end(3)).target;
+  expect([resharding, unsharded]).toEqual([undefined, undefined]);
   expect(() => after('abc', TWO, BEGIN)).toThrow('a migration is running');
+});
+
+it('sharding undoes unsharding, and leaves a sharded database alone', () => {
+  const shard: Change = { kind: 'beginSharding', databases: 0b110 };
+  expect(after('abc', BEGIN, end(2), shard).target.resharding).toBe(4);
+  expect(after('abc', BEGIN, end(2), shard, end(4)).target).toEqual(after('abc').target);
 });

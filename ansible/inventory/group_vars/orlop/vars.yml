@@ -10,9 +10,9 @@ orlop_memory: 1gb
 orlop_quotas:
   - {database: 2, size: 256mb, mode: noeviction}
 
-# Any other setting of examples/config/prod.yaml. Job queues need these two.
+# Any other setting of examples/config/prod.yaml. With more hosts than copies, the Redis port
+# also needs unsharded-databases.
 orlop_settings:
-  unsharded-databases: 2
   resp-port: 6379
 
 # The networks of your applications. The nodes can always reach each other.

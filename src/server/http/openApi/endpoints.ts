@@ -469,7 +469,13 @@ const CLUSTER = {
   setReplicas: change('Change the number of copies, by a migration', 'ReplicasRequest'),
   unshard: {
     ...change('Make empty databases unsharded', 'UnshardRequest'),
-    description: 'Needs all members, and cannot be undone. The databases refuse writes meanwhile.',
+    description: 'Needs all members. The databases refuse writes meanwhile.',
+  },
+  shard: {
+    ...change('Make databases sharded', 'UnshardRequest'),
+    description:
+      'Needs all members. Unless every member owns every key, the databases must be empty. They ' +
+      'refuse writes meanwhile.',
   },
   getPartitioning: read('Get the partition owners', 'Partitioning'),
   splitRange: change('Split a range', 'SplitRequest'),

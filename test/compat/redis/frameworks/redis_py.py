@@ -12,11 +12,14 @@ values = {f"user:{n}": str(n) for n in range(100)}
 assert (second.mget_nonatomic if is_cluster else second.mget)(list(values)) == [*values.values()]
 assert set(second.scan_iter("user:*")) == set(values)
 
-# A pipeline of the plain client is a transaction by default. One of plain writes may span slots.
+# A pipeline of the plain client is a transaction by default. One of plain writes may span slots,
+# and so may one of reads.
 pipeline = first.pipeline()
 for key, value in values.items():
     pipeline.set(key, value).expire(key, 600)
 assert pipeline.execute() == [True] * 200
+if not is_cluster:
+    assert first.pipeline().get("user:1").exists("user:2").execute() == ["1", 1]
 pipeline = first.pipeline(transaction=False)
 for key in values:
     pipeline.incr(key).expire(key, 600)

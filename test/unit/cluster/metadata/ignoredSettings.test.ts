@@ -13,6 +13,7 @@ test.each([
   // The default value, but given explicitly.
   [{ replicas: '3' }, [/^--replicas 3 is ignored .* has 2: .*"orlop cluster set-replicas 3"$/]],
   [{ 'unsharded-databases': '1,2' }, [/databases 1,2 is .* has 2: .*"orlop cluster unshard 1"$/]],
+  [{ 'unsharded-databases': 'none' }, [/databases none is .* has 2: .*"orlop cluster shard 2"$/]],
 ])('of the flags %j, those that differ from the cluster get a warning', (flags, patterns) => {
   expect(ignoredSettings(simulatedConfig(flags), topology)).toEqual(
     patterns.map((it) => expect.stringMatching(it)),

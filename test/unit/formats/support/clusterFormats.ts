@@ -115,7 +115,7 @@ export const CLUSTER_FORMATS: readonly Format[] = [
         'unsharded databases': { ...TOPOLOGY, target: { ...TOPOLOGY.target, unsharded: 0x8005 } },
         'a database that becomes unsharded': {
           ...TOPOLOGY,
-          target: { ...TOPOLOGY.target, unsharded: 1, unsharding: 4 },
+          target: { ...TOPOLOGY.target, unsharded: 1, resharding: 4 },
         },
         'a migration of ranges': {
           ...TOPOLOGY,
