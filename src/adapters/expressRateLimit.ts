@@ -65,8 +65,8 @@ export class RateLimitStore {
   }
 
   /**
-   * Called by express-rate-limit before any other method. Throws `InvalidArgumentError` if the store
-   * has no prefix, and one with the same window and limit is in use already.
+   * Called by express-rate-limit before any other method. Throws `InvalidArgumentError` if the
+   * store has no prefix, and one with the same window and limit is in use already.
    */
   init({ windowMs, limit }: LimiterOptions): void {
     this.#windowMs = fromDigits(windowMs);
@@ -75,7 +75,7 @@ export class RateLimitStore {
     const name = `${this.#windowMs}:${fixedLimit ?? 'variable'}`;
     this.#twins = cached(this.#twinsByName, name, () => ({ count: 0, hasServed: false }));
     // All instances create their limiters in the same order only at their start. A later one may be
-    // another route's, which needs counters of its own, or be made for each request, which must not.
+    // another route's, which needs its own counters, or be made for each request, which must share.
     this.#needsPrefix = this.#twins.hasServed;
     this.#checkPrefix();
     const number = ++this.#twins.count;

@@ -41,6 +41,26 @@ function settle<T>(action: () => Promise<T>, callback: Callback<T> = () => {}): 
  */
 const LONGEST_REQUEST_MS = 5 * 60_000;
 
+/** The result has `extend` if the session is about to expire. */
+async function readSession(
+  keys: KeyNamespace,
+  id: string,
+): Promise<{ data: Session | null; extend?: () => void }> {
+  const key = keys.key(id);
+  const found = keys.backlog.has(id) ? undefined : await keys.client.getWithMeta<string>(key);
+  const data = JSON.parse(found?.value ?? 'null');
+  if (found?.ttlMs === undefined || found.ttlMs >= LONGEST_REQUEST_MS) return { data };
+  const options = { ifVersion: found.version };
+  const extend = (): void => void keys.client.touch(key, LONGEST_REQUEST_MS, options).catch(ignore);
+  return { data, extend };
+}
+
+async function readAll(keys: KeyNamespace): Promise<Record<string, Session>> {
+  const sessions: [string, Session][] = [];
+  for await (const [id, text] of keys.entries()) sessions.push([id, JSON.parse(`${text}`)]);
+  return Object.fromEntries(sessions);
+}
+
 /** Each failed attempt means that another request saved the session, or that a replica lags. */
 const MAX_ATTEMPTS = 100;
 
@@ -105,26 +125,17 @@ function storeClassOf(
 ): BaseStore {
   /** The objects that stand for a stored session, with its id. Saving one cannot undo a logout. */
   const storedIds = new WeakMap<Session, string | undefined>();
-  /** For the results of `get` that are about to expire. */
   const extensions = new WeakMap<Session, () => void>();
-  const isExpress = 'createSession' in Store.prototype;
 
   return class OrlopSessionStore extends Store {
     get(id: string, callback: Callback<Session | null>): void {
       settle(async () => {
-        const key = keys.key(id);
-        const found = keys.backlog.has(id) ? undefined : await keys.client.getWithMeta<string>(key);
-        const data: Session | null = JSON.parse(found?.value ?? 'null');
-        if (found === undefined || data === null) return null;
+        const { data, extend } = await readSession(keys, id);
+        if (data === null) return null;
         storedIds.set(data, id);
-        if ((found.ttlMs ?? LONGEST_REQUEST_MS) >= LONGEST_REQUEST_MS) return data;
-        const extend = (): void =>
-          void keys.client
-            .touch(key, LONGEST_REQUEST_MS, { ifVersion: found.version })
-            .catch(ignore);
         // @fastify/session checks the expiry of the cookie itself, and does not show its request.
-        if (isExpress) extensions.set(data, extend);
-        else extend();
+        if (!('createSession' in Store.prototype)) extend?.();
+        else if (extend !== undefined) extensions.set(data, extend);
         return data;
       }, callback);
     }
@@ -164,11 +175,7 @@ function storeClassOf(
     }
 
     all(callback: Callback<Record<string, Session>>): void {
-      settle(async () => {
-        const sessions: [string, Session][] = [];
-        for await (const [id, text] of keys.entries()) sessions.push([id, JSON.parse(`${text}`)]);
-        return Object.fromEntries(sessions);
-      }, callback);
+      settle(() => readAll(keys), callback);
     }
 
     length(callback: Callback<number>): void {

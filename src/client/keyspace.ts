@@ -302,7 +302,7 @@ export abstract class Keyspace<V = unknown, K extends NamespaceKey = Key, In = V
     return this.#write(build, this.#codec.readSetWithMeta<T>, options);
   }
 
-  /** Turns all entries of the database that have any of `tags` into misses. A tenant has its own. */
+  /** Turns the database's entries that have any of `tags` into misses. A tenant has its own. */
   invalidateTags(tags: readonly string[], options?: CallOptions): Promise<void> {
     // A pending load may have read one of the tags, so later callers must not join it.
     this.#view.shared.flights.invalidate(undefined);

@@ -177,7 +177,7 @@ export class View {
     return this.shared.nearCaches.open(database, { ...settings, prefix: prefix + settings.prefix });
   }
 
-  /** The key in the cache for a name. An invalid name is left for the request builders to refuse. */
+  /** The key in the cache for a name. The request builders refuse an invalid one. */
   readonly key = (name: Key | number | bigint): Key => prefixed(this.prefix, name);
 
   /** The options of a `getOrSet`, with the defaults and with the whole names of the tags. */

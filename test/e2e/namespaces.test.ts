@@ -102,7 +102,7 @@ describe('the defaults of getOrSet', () => {
   );
 });
 
-it('a namespace for each user is freed, and its counts are kept in those of its group', async () => {
+it('a namespace for each user is freed, and its group keeps its counts', async () => {
   setFlagsFromString('--expose-gc');
   const gc: () => void = runInNewContext('gc');
   const client = node.connect();

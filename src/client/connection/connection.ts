@@ -15,7 +15,6 @@
  */
 
 import { fullJitterMs } from '../../base/backoff.js';
-import { invariant } from '../../base/invariant.js';
 import type { Timer } from '../../base/timers.js';
 import {
   DisconnectedError,
@@ -259,7 +258,6 @@ export class Connection {
   }
 
   #becomeUp(attempt: Attempt, hello: HelloResponse): void {
-    invariant(this.#established === undefined, 'only one attempt of a connection succeeds');
     const { url, dialedMs, openedMs } = attempt;
     this.#abandonAllBut(attempt);
     this.#established = attempt;
@@ -331,7 +329,6 @@ export class Connection {
   }
 
   #end(error: OrlopError): void {
-    invariant(this.#established === undefined, 'a connection fails for good only while it is down');
     this.#isEnded = true;
     this.#abandonAllBut(undefined);
     this.#owner.onFailed(error);

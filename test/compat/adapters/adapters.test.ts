@@ -5,7 +5,7 @@ import { describeBacklog } from './backlog.js';
 import { describeBundledCache, describeBundles } from './bundles.js';
 import { describeCounterparts } from './counterparts.js';
 import { useDeployment } from './deployment.js';
-import { describeRateLimit, describeSessions } from './express.js';
+import { describeExpiringSessions, describeRateLimit, describeSessions } from './express.js';
 import {
   describeCacheManager,
   describeKeyv,
@@ -25,6 +25,7 @@ describe('cache-manager', () => describeCacheManager(deployment));
 describe('Keyv in other libraries', () => describeKeyvUsers(deployment));
 describe('unstorage', () => describeUnstorage(deployment));
 describe('express-session', () => describeSessions(deployment));
+describe('a session that is about to expire', () => describeExpiringSessions(deployment));
 describe('express-rate-limit', () => describeRateLimit(deployment));
 describe('the handlers of Next.js 16.5.3', () => describeNextHandlers(deployment));
 describe('a page that Next.js 16.5.3 has built', () => describeNextBuild(deployment));

@@ -56,24 +56,6 @@ export function describeSessions(deployment: Deployment): void {
     expect(hoursOf(await everywhere.ttl(key))).toBe(hours);
   });
 
-  it('keeps a session that is about to expire until its request ends, but not if polled', async () => {
-    const { everywhere } = deployment;
-    const store = createSessionStore(session, everywhere);
-    const minutesLeft = async () => Math.round(((await everywhere.ttl(key)) ?? 0) / 60_000);
-    const application = withSessions(everywhere, { maxAge: 60_000 });
-    application.put('/', async (_request, response) => void response.json(await minutesLeft()));
-    const [url, visit] = [await listen(application), browser()];
-    await visit(url, 'POST');
-    const [key = ''] = await keysOf(everywhere);
-    expect(await (await visit(url, 'PUT')).json()).toBe(5);
-    await promisify(store.load.bind(store))(key.slice('session:'.length));
-    expect(await minutesLeft()).toBe(1);
-    // The store of @fastify/session is never shown a request.
-    const plain = createSessionStore({ Store: class {} }, everywhere) as session.Store;
-    await promisify(plain.get.bind(plain))(key.slice('session:'.length));
-    expect(await minutesLeft()).toBe(5);
-  });
-
   it('lists and clears sessions, and revives neither expired nor destroyed ones', async () => {
     const store = createSessionStore(session, deployment.everywhere) as Required<session.Store>;
     const set = promisify(store.set.bind(store));
@@ -103,6 +85,26 @@ export function describeSessions(deployment: Deployment): void {
     await visit(await listen(withSessions(deployment.first)), 'POST');
     const failing = await listen(withSessions(await closedClient(deployment)));
     expect((await visit(failing)).status).toBe(500);
+  });
+}
+
+export function describeExpiringSessions(deployment: Deployment): void {
+  it('is kept until its request ends, but not if it is only polled', async () => {
+    const { everywhere } = deployment;
+    const store = createSessionStore(session, everywhere);
+    const minutesLeft = async () => Math.round(((await everywhere.ttl(key)) ?? 0) / 60_000);
+    const application = withSessions(everywhere, { maxAge: 60_000 });
+    application.put('/', async (_request, response) => void response.json(await minutesLeft()));
+    const [url, visit] = [await listen(application), browser()];
+    await visit(url, 'POST');
+    const [key = ''] = await keysOf(everywhere);
+    expect(await (await visit(url, 'PUT')).json()).toBe(5);
+    await promisify(store.load.bind(store))(key.slice('session:'.length));
+    expect(await minutesLeft()).toBe(1);
+    // The store of @fastify/session is never shown a request.
+    const plain = createSessionStore({ Store: class {} }, everywhere) as session.Store;
+    await promisify(plain.get.bind(plain))(key.slice('session:'.length));
+    expect(await minutesLeft()).toBe(5);
   });
 }
 
