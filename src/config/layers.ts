@@ -153,6 +153,12 @@ export const yaml = (): typeof Yaml => createRequire(import.meta.url)('yaml');
 /** Parses every scalar except `null` as a string, so that the token 007 does not become 7. */
 export const STRINGS_ONLY: Yaml.SchemaOptions = { schema: 'failsafe', customTags: ['null'] };
 
+/** Text from a web page may have no-break spaces, which look right and are no spaces to YAML. */
+export function spaceHint(text: string): string {
+  const line = text.split('\n').findIndex((it) => it.includes('\u00a0')) + 1;
+  return line === 0 ? '' : `; line ${line} has a no-break space`;
+}
+
 /** The parser's own message quotes the source, which may hold a secret. */
 function describeYamlError(error: unknown): string {
   if (!(error instanceof yaml().YAMLError))
@@ -163,13 +169,18 @@ function describeYamlError(error: unknown): string {
 }
 
 function parseYaml(text: string, path: string): Readonly<Record<string, unknown>> {
+  // It may be a failed copy, and the node would start without its login or its data.
+  if (text.trim() === '')
+    throw new InputError(`the configuration file ${path} is empty. If that is intended, write {}.`);
   let content: unknown;
   try {
     // Warnings are off because they quote the source too.
     content = yaml().parse(text, { ...STRINGS_ONLY, logLevel: 'error' });
   } catch (error) {
     const reason = describeYamlError(error);
-    throw new InputError(`the configuration file ${path} is not valid YAML: ${reason}`);
+    throw new InputError(
+      `the configuration file ${path} is not valid YAML: ${reason}${spaceHint(text)}`,
+    );
   }
   if (content === null || content === undefined) return {};
   if (typeof content === 'object' && !Array.isArray(content)) {

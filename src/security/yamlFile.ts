@@ -4,7 +4,7 @@ import { z } from 'zod';
 import { InputError } from '../base/errors.js';
 import { errorOf } from '../base/problems.js';
 import { didYouMean } from '../base/suggestion.js';
-import { STRINGS_ONLY, yaml } from '../config/layers.js';
+import { STRINGS_ONLY, spaceHint, yaml } from '../config/layers.js';
 import { FOREIGN_NAME, FOREIGN_NAME_RULE } from './names.js';
 
 /** A mapping that rejects unknown keys, because a misspelled rule would silently not apply. */
@@ -56,8 +56,8 @@ export function parseYamlDocument(text: string, file: string): Yaml.Document {
   if (error === undefined) return document;
   const problem = error.code.toLowerCase().replaceAll('_', ' ');
   throw new InputError(
-    `${file}, line ${lineAt(text, error.pos[0])}: invalid YAML (${problem}). Check the ` +
-      'indentation, and quote text that contains a colon.',
+    `${file}, line ${lineAt(text, error.pos[0])}: invalid YAML (${problem}${spaceHint(text)}). ` +
+      'Check the indentation, and quote text that contains a colon.',
   );
 }
 

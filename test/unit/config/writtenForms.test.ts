@@ -116,7 +116,7 @@ describe('an empty value', () => {
     const refusal = `${name}: has no value`;
     for (const nothing of ['', '~', 'null', '&Xk7'])
       expect(() => load(`${name}: ${nothing}\n`, {})).toThrow(refusal);
-    expect(() => load('', { [environmentVariable(name)]: '' })).toThrow(refusal);
+    expect(() => load('{}', { [environmentVariable(name)]: '' })).toThrow(refusal);
     expect(() => configFromFlags({ [name]: '' })).toThrow(`${name}: must`);
   });
 
@@ -133,7 +133,7 @@ describe('an empty value', () => {
       load('auth-token: secret', empty),
       load('auth-token:', { ORLOP_AUTH_TOKEN: 'secret' }),
       load(`auth-token-file: ${tokenFile}`, empty),
-      load('', { ...empty, ORLOP_AUTH_TOKEN_FILE: tokenFile }),
+      load('{}', { ...empty, ORLOP_AUTH_TOKEN_FILE: tokenFile }),
     ];
     expect(new Set(configs.map(({ authToken }) => authToken))).toEqual(new Set(['secret']));
   });
@@ -191,6 +191,11 @@ describe('a file', () => {
     const keyFile = join(tempDir(), 'data.key');
     writeFileSync(keyFile, `\ufeff# Keys${end}${'ab'.repeat(32)}${end}`, { mode: 0o600 });
     expect(readKeyFile(keyFile)).toEqual([new Uint8Array(32).fill(0xab)]);
+  });
+
+  it('that is empty, or has a no-break space, is refused as such', () => {
+    expect(() => load('\n', {})).toThrow('is empty. If that is intended, write {}');
+    expect(() => load('zone: a\nport:\u00a01\nweight: 1', {})).toThrow('line 2 has a no-break');
   });
 
   it('in UTF-16 is refused as such', () => {
