@@ -9,6 +9,7 @@
  */
 
 import { join } from 'node:path';
+import { SUPPORTED_VERSIONS } from '../../base/clusterVersion.js';
 import { messageOf } from '../../base/errors.js';
 import { FormatError } from '../../base/fields.js';
 import { ignore } from '../../base/ignore.js';
@@ -76,8 +77,9 @@ export function stateFile(
     };
     try {
       // First, because the node uses the formats of a version once its topology is saved.
+      // It uses those of its lowest version even in a cluster that is still below that.
       if (clusterVersion !== undefined && clusterVersion !== recordedVersion)
-        recordVersion(device, folder, clusterVersion);
+        recordVersion(device, folder, Math.max(clusterVersion, SUPPORTED_VERSIONS.lowest));
       replaceFile(device, folder, STATE_FILE_NAME, encodeFile(hardState, keys, random));
     } catch (error) {
       return finish(error);

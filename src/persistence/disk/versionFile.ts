@@ -32,7 +32,6 @@ export function readSupportedVersion(device: Device, folder: string): number | u
 /**
  * A node that joins a cluster of a lower version takes that one, so that it can be rolled back with
  * the others. Its files keep their formats, though, so it stays at the version that they need.
- * This release writes the formats of its lowest version even in a cluster that is still below it.
  */
 export function recordVersion(
   device: Device,
@@ -41,6 +40,6 @@ export function recordVersion(
   latestFileChange = LATEST_FILE_CHANGE,
 ): void {
   const saved = readSupportedVersion(device, folder) ?? 0;
-  const needed = Math.max(version, SUPPORTED_VERSIONS.lowest, Math.min(saved, latestFileChange));
+  const needed = Math.max(version, Math.min(saved, latestFileChange));
   if (needed !== saved) writeLine(device, folder, VERSION_FILE, String(needed));
 }
