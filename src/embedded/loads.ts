@@ -102,10 +102,7 @@ export class Loads {
     const readKey = (key: Key, policy: LoadPolicy, batchKey: BatchKey): unknown => {
       const read = this.#read(key, policy);
       if (read instanceof NoHit)
-        return this.#readThrough.resume(
-          { key, codec, policy, loader: batchKey.load, batchKey },
-          read,
-        );
+        return this.#readThrough.resume({ key, codec, policy, loader: undefined, batchKey }, read);
       batchKey.decline();
       return read;
     };

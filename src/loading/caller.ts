@@ -11,6 +11,7 @@
  */
 import type { ChurnMap } from '../base/churnMap.js';
 import { withResolvers } from '../base/promises.js';
+import type { Timer } from '../base/timers.js';
 import { mapKeyOf } from '../protocol/mapKey.js';
 import type { BatchRun } from './batchScope.js';
 import type { Found } from './counters.js';
@@ -32,6 +33,7 @@ import {
   Load,
   type LoadCall,
   type Outcome,
+  RETRY,
   type Start,
   type StartedLoad,
   timeoutError,
@@ -55,6 +57,8 @@ const NEVER = Number.POSITIVE_INFINITY;
 /** The value of a call, in a box because it may be undefined. */
 type Result = { readonly value: unknown };
 
+type Limit = 'hard' | 'soft' | 'patience';
+
 export class Caller {
   /** The result of its first read. A caller that has waited for a load had no hit. */
   found: Found | undefined;
@@ -66,6 +70,7 @@ export class Caller {
   /** From this monotonic time on, it waits for no other load. */
   #patienceEndMs: number;
   #early: Promise<LeaseAnswer> | undefined;
+  #timer: Timer | undefined;
   #privateLoads = 0;
   #hasJoined = false;
 
@@ -106,7 +111,10 @@ export class Caller {
       if (start === undefined && this.#nowMs >= deadlineMs) throw timeoutError(policy);
       start ??= read === OUTAGE ? { kind: 'outage' } : { kind: 'miss', early: this.#early };
       const load = this.#loadFor(start);
-      const next = await (start.kind === 'refresh' ? this.#awaitRefresh(load) : this.#await(load));
+      const next =
+        start.kind === 'refresh'
+          ? await this.#awaitRefresh(load)
+          : this.#resultOf(this.#outcomeFor(load, await this.#wait(load, NEVER)));
       if (next !== undefined && 'value' in next) return next.value;
       read = next ?? (await this.#read());
       start = undefined;
@@ -148,22 +156,15 @@ export class Caller {
     return load;
   }
 
-  /** Resolves to the result, or to undefined if the key must be read again. */
-  async #await(load: Load): Promise<Result | undefined> {
-    const outcome = await this.#outcomeOf(load, NEVER);
-    if (outcome?.kind === 'failed') throw outcome.error;
-    return this.#resultOf(outcome);
-  }
-
-  /** Like `#await`. If the refresh fails or is slow, it gives the old value if that still exists. */
+  /** If the refresh fails or is slow, the result is the old value, provided that it still exists. */
   async #awaitRefresh(load: Load): Promise<Result | NoHit | undefined> {
     const { policy, deadlineMs } = this.#call;
     const softEndMs = deadlineMs - policy.hardMs + policy.softMs;
-    let outcome = await this.#outcomeOf(load, softEndMs);
+    let outcome = this.#outcomeFor(load, await this.#wait(load, softEndMs));
     if (outcome === undefined) {
       const kept = await this.#readKept();
       if (kept !== undefined) return kept;
-      outcome = await this.#outcomeOf(load, NEVER);
+      outcome = this.#outcomeFor(load, await this.#wait(load, NEVER));
     }
     const hasFailed = outcome?.kind === 'failed' || load.outcome?.kind === 'failed';
     if (!hasFailed && outcome?.kind !== 'needless') return this.#resultOf(outcome);
@@ -172,8 +173,9 @@ export class Caller {
     return kept ?? ABSENT;
   }
 
+  /** Undefined if the key must be read again. */
   #resultOf(outcome: Outcome | undefined): Result | undefined {
-    if (outcome?.kind === 'refused') throw outcome.error;
+    if (outcome?.kind === 'refused' || outcome?.kind === 'failed') throw outcome.error;
     if (outcome?.kind === 'loaded')
       return { value: decodeLoaded(outcome.loaded, this.#call.codec) };
     return outcome?.kind === 'found' ? this.#resultOfEntry(outcome.entry) : undefined;
@@ -184,23 +186,27 @@ export class Caller {
     return value === undefined ? undefined : { value };
   }
 
-  /** The outcome of `load` for this caller. Undefined at the monotonic time `softEndMs`. */
-  async #outcomeOf(load: Load, softEndMs: number): Promise<Outcome | undefined> {
-    const { policy, deadlineMs } = this.#call;
-    const isOwner = load.owner === this.#call;
-    const patienceEndMs = isOwner ? NEVER : this.#patienceEndMs;
+  /** Waits for `load`, at most until one of the caller's limits. `softEndMs` is monotonic. */
+  #wait(load: Load, softEndMs: number): Promise<Outcome | Limit> {
+    const { number, deadlineMs } = this.#call;
+    const patienceEndMs = load.owner === this.#call ? NEVER : this.#patienceEndMs;
     const endMs = Math.min(deadlineMs, softEndMs, patienceEndMs);
-    const { promise, resolve } = withResolvers<Outcome | undefined>();
+    const limit = endMs === deadlineMs ? 'hard' : endMs === softEndMs ? 'soft' : 'patience';
+    const { promise, resolve } = withResolvers<Outcome | Limit>();
     const delayMs = Math.max(0, Math.ceil(endMs - this.#nowMs));
-    const timer = this.#deps.timers.after(delayMs, () => resolve(undefined));
-    load.join({ number: this.#call.number, wake: resolve });
-    const outcome = (await promise) ?? load.outcome;
-    timer.cancel();
-    if (outcome !== undefined) return this.#mayTake(load, outcome) ? outcome : { kind: 'retry' };
-    if (endMs < deadlineMs) return endMs === softEndMs ? undefined : { kind: 'retry' };
+    this.#timer = this.#deps.timers.after(delayMs, () => resolve(load.outcome ?? limit));
+    load.join({ number, wake: resolve });
+    return promise;
+  }
+
+  /** What the end of a wait means for this caller. Undefined at its `softTimeout`. */
+  #outcomeFor(load: Load, end: Outcome | Limit): Outcome | undefined {
+    this.#timer?.cancel();
+    if (typeof end === 'object') return this.#mayTake(load, end) ? end : RETRY;
+    if (end !== 'hard') return end === 'soft' ? undefined : RETRY;
     // A loader that began late gets its own time, or under steady traffic none might ever finish.
-    const endsLoad = isOwner && !this.#hasJoined && !load.hasWaited;
-    const error = endsLoad ? load.timeOut() : timeoutError(policy);
+    const endsLoad = load.owner === this.#call && !this.#hasJoined && !load.hasWaited;
+    const error = endsLoad ? load.timeOut() : timeoutError(this.#call.policy);
     return { kind: 'failed', error, isPrivate: false };
   }
 

@@ -111,6 +111,7 @@ export class Leases {
   readonly work = new PendingWork();
   readonly held = new SlotTable<HeldLease>();
   isClosed = false;
+  readonly endRequest = (): void => this.work.end();
 
   /** Releases all leases, also those that are granted later, and asks for no more. */
   close(): Promise<void> {
@@ -131,9 +132,13 @@ export function readLeaseValue(response: ResponseReader): LeaseAnswer & { kind: 
 }
 
 /** Sends a request for a lease. One that is granted after the call has failed is released. */
-async function requestLease(deps: LeaseDeps, lease: LeaseRequest, request: Request) {
+function requestLease(
+  deps: LeaseDeps,
+  lease: LeaseRequest,
+  request: Request,
+): Promise<LeaseAnswer> {
   const { leases } = deps;
-  if (leases.isClosed) throw new ClosedError();
+  if (leases.isClosed) return Promise.reject(new ClosedError());
   let hasFailed = false;
   const read: ReadResult<LeaseAnswer> = (response) => {
     const result = readLease(response, readLeaseValue);
@@ -145,14 +150,12 @@ async function requestLease(deps: LeaseDeps, lease: LeaseRequest, request: Reque
   };
   request.encoding = TYPE_TAGGED;
   leases.work.begin();
-  try {
-    return await deps.submit(request, read, lease.policy.call);
-  } catch (error) {
+  const answer = deps.submit(request, read, lease.policy.call);
+  answer.then(leases.endRequest, () => {
     hasFailed = true;
-    throw error;
-  } finally {
     leases.work.end();
-  }
+  });
+  return answer;
 }
 
 /** Asks for a lease once. */

@@ -45,7 +45,8 @@ export interface LoadCall {
   readonly key: Key;
   readonly codec: Codec;
   readonly policy: LoadPolicy;
-  readonly loader: Loader;
+  /** A key of a batch has no loader of its own. */
+  readonly loader: Loader | undefined;
   readonly batchKey: BatchKey | undefined;
   /** Its number among the calls of the client. */
   readonly number: number;
@@ -99,7 +100,7 @@ const NEXT_STATES: Readonly<Record<State, readonly State[]>> = {
   ended: [],
 };
 
-const RETRY: Outcome = { kind: 'retry' };
+export const RETRY: Outcome = { kind: 'retry' };
 const NEEDLESS: Outcome = { kind: 'needless' };
 /** A suffix keeps the companion key under the prefixes that the client's roles allow. */
 const REFRESH_SUFFIX = ':orlop-refresh';
@@ -371,7 +372,10 @@ export class Load {
     const call = (): Promise<unknown> =>
       new Promise((resolve, reject) => {
         this.#failLoader = reject;
-        Promise.resolve(started?.value ?? loader(run)).then(resolve, reject);
+        Promise.resolve(started?.value ?? batchKey?.load(run) ?? loader?.(run)).then(
+          resolve,
+          reject,
+        );
       });
     let outcome: Outcome;
     try {

@@ -34,14 +34,32 @@ export type BatchLoader<K = Key, T = unknown> = (
 ) => LoadedValues<T> | PromiseLike<LoadedValues<T>>;
 
 /** One key's part in a batch. */
-export interface BatchKey {
-  readonly batch: object;
+export class BatchKey {
+  readonly batch: Pick<LoadBatch<unknown>, 'want' | 'decide'>;
   /** The call of the batch's loader that is loading the key. */
   run: BatchRun | undefined;
+  readonly #name: unknown;
+  #isDecided = false;
+
+  constructor(batch: BatchKey['batch'], name: unknown) {
+    this.batch = batch;
+    this.#name = name;
+  }
+
   /** The key's loader. */
-  readonly load: (context: LoadContext) => Promise<unknown>;
+  load(context: LoadContext): Promise<unknown> {
+    const { promise, resolve, reject } = withResolvers<unknown>();
+    this.batch.want({ key: this.#name, part: this, context, resolve, reject });
+    this.decline();
+    return promise;
+  }
+
   /** The key needs no value now. It may be called again, and after `load`. */
-  readonly decline: () => void;
+  decline(): void {
+    if (this.#isDecided) return;
+    this.#isDecided = true;
+    this.batch.decide();
+  }
 }
 
 interface Wanted<K> {
@@ -77,7 +95,7 @@ export class LoadBatch<K> {
   #undecided: number;
   readonly #wanted: Wanted<K>[] = [];
 
-  /** `size` is the number of calls of `add`. */
+  /** `size` is the number of its `BatchKey`s. */
   constructor(deps: LoadDeps, load: BatchLoader<K>, size: number, hardMs: number) {
     this.#deps = deps;
     this.#load = load;
@@ -85,22 +103,14 @@ export class LoadBatch<K> {
     this.#hardMs = hardMs;
   }
 
-  add(key: K): BatchKey {
-    let isDecided = false;
-    const decide = (): void => {
-      if (isDecided) return;
-      isDecided = true;
-      if (--this.#undecided === 0 && this.#wanted.length > 0) void this.#run();
-    };
-    const load = (context: LoadContext): Promise<unknown> => {
-      const { promise, resolve, reject } = withResolvers<unknown>();
-      const isFirst = this.#wanted.push({ key, part, context, resolve, reject }) === 1;
-      if (isFirst && this.#undecided === 0) this.#deps.timers.soon(() => void this.#run());
-      decide();
-      return promise;
-    };
-    const part: BatchKey = { batch: this, run: undefined, load, decline: decide };
-    return part;
+  /** The keys that come after the first call of the loader share one in each tick. */
+  want(wanted: Wanted<unknown>): void {
+    const isFirst = this.#wanted.push(wanted as Wanted<K>) === 1;
+    if (isFirst && this.#undecided === 0) this.#deps.timers.soon(() => void this.#run());
+  }
+
+  decide(): void {
+    if (--this.#undecided === 0 && this.#wanted.length > 0) void this.#run();
   }
 
   async #run(): Promise<void> {

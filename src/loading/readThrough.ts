@@ -31,7 +31,7 @@ import {
 } from './freshness.js';
 import { discardLease, type LeaseAnswer, tryLease } from './leases.js';
 import type { Load, LoadCall, StartedLoad } from './load.js';
-import { type BatchKey, type BatchLoader, LoadBatch } from './loadBatch.js';
+import { BatchKey, type BatchLoader, LoadBatch } from './loadBatch.js';
 import { type Loader, throwNoTags } from './loadContext.js';
 import { MissPredictor } from './missPredictor.js';
 import { type GetOrSetOptions, LastPolicy, type LoadPolicy } from './options.js';
@@ -115,7 +115,7 @@ export class ReadThrough {
     load: BatchLoader<K>,
     codec: Codec,
     options?: GetOrSetOptions,
-    readKey: ReadKey = (key, policy, part) => this.#read(key, part.load, codec, policy, part),
+    readKey: ReadKey = (key, policy, part) => this.#read(key, undefined, codec, policy, part),
   ): Promise<unknown[]> {
     const policy = this.policyOf(load, options);
     const signal = signalOf(options);
@@ -125,7 +125,7 @@ export class ReadThrough {
     const keys = list.map((name) => ownKey(keyOf(name)));
     const batch = new LoadBatch(this.#deps, load, keys.length, policy.hardMs);
     const values = keys.map((key, index) => {
-      const part = batch.add(list[index] as K);
+      const part = new BatchKey(batch, list[index]);
       try {
         return readKey(key, policy, part);
       } catch (error) {
@@ -162,7 +162,7 @@ export class ReadThrough {
   /** A miss goes on in a promise's callback, so its loader runs in the caller's async context. */
   #read(
     key: Key,
-    loader: Loader,
+    loader: Loader | undefined,
     codec: Codec,
     policy: LoadPolicy,
     batchKey: BatchKey | undefined,
@@ -215,10 +215,7 @@ export class ReadThrough {
   #leaseEarly(key: Key, codec: Codec, policy: LoadPolicy): Promise<LeaseAnswer> | undefined {
     if (this.#deps.mayLeaseEarly?.() !== true || this.isLoading(key, codec, policy))
       return undefined;
-    const answer = tryLease(this.#deps, { key, policy, replaces: undefined, onWait: ignore });
-    // It may fail before the read has a response.
-    answer.catch(ignore);
-    return answer;
+    return tryLease(this.#deps, { key, policy, replaces: undefined, onWait: ignore });
   }
 
   async #serve(
