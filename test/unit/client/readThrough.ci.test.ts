@@ -16,6 +16,7 @@ import {
   OP_GET,
   OP_HELLO,
   OP_LEASE,
+  OP_SYNC_EVICTIONS,
   REQUEST_OPCODE_AT,
 } from '../../../src/protocol/wire.js';
 import { ALL_PERMISSIONS, CLIENT_PERMISSIONS, MIB, Rig, START_MS } from '../../support/rig.js';
@@ -77,6 +78,12 @@ class Fleet {
         for (const frame of socket.frames.splice(0)) {
           const opcode = frame[REQUEST_OPCODE_AT] as number;
           if (opcode === OP_HELLO || isWatch(opcode)) continue;
+          if (opcode === OP_SYNC_EVICTIONS) {
+            // It is a service of the host, and this node evicts nothing.
+            socket.respond({ id: requestsIn(frame)[0]?.id ?? 0, opcode, status: STATUS.OK });
+            isBusy = true;
+            continue;
+          }
           this.frames.push(requestsIn(frame).map(({ opcode }) => opcode));
           for (const { bytes } of this.rig.send(frame)) responses.push(Uint8Array.from(bytes));
         }
