@@ -105,8 +105,8 @@ export function unshardedWarnings({ topology, placement }: BalanceSources): stri
   const isUsual = !isInMask(unsharded, 0) && databasesIn(unsharded).length < DATABASES / 2;
   if (placement === undefined || isUsual || isFullyReplicated(placement)) return [];
   return [
-    `further nodes add no memory or throughput to an unsharded database (${formatDatabases(unsharded)}): ` +
-      `each has one master, and is whole on ${placement.copies} of the nodes. To spread one, ` +
-      'see "orlop cluster shard --help"',
+    'further nodes add no memory or throughput to an unsharded database ' +
+      `(${formatDatabases(unsharded)}): each has one master, and is whole on ` +
+      `${placement.copies} of the nodes. To spread one, see "orlop cluster shard --help"`,
   ];
 }

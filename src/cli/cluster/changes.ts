@@ -166,7 +166,7 @@ function definePlacementChanges(cluster: CliCommand): void {
     .description(
       'Spreads the keys of a database over all nodes. Scripts and transactions then need hash ' +
         'tags. All members must be up, and the database refuses writes for a moment. With more ' +
-        'nodes than copies, it must be empty, or "set-replicas" must first give every node all keys.',
+        'nodes than copies, it must be empty, or "set-replicas" must first give each all keys.',
     )
     .argument('<databases>', 'database numbers, separated by commas, or all')
     .handle((shell: ClientShell, text: string) =>
