@@ -134,7 +134,7 @@ describe('cluster status', () => {
   test.each([
     ['consistency', 'quorum', 'one', 'quorum on a, c; one on b'],
     ['max-value', '1mb', '2mb', '1mb on a, c; 2mb on b'],
-    ['quota', '1=4mb', '', '1=4mb:evict on a, c; none on b'],
+    ['quota', '1=4mb', 'none', '1=4mb:evict on a, c; none on b'],
     ['quota', '1=4mb', '1=2mb', '1=4mb:evict on a, c; 1=2mb:evict on b'],
     ['quota', '1=4mb', '1=4mb:volatile', '1=4mb:evict on a, c; 1=4mb:volatile on b'],
   ])('is degraded while %s is "%s" and "%s"', (name, most, other, groups) => {
