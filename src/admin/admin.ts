@@ -37,9 +37,11 @@ import { type Change, ChangeError, validateChange } from '../topology/change.js'
 import type { Placement } from '../topology/placement.js';
 import {
   copiesOf,
+  MAX_MASTER_LEASE_MS,
   MAX_REPLICAS,
   MAX_SPLIT_BYTES,
   type Member,
+  MIN_MASTER_LEASE_MS,
   memberOf,
   type Topology,
 } from '../topology/topology.js';
@@ -50,6 +52,7 @@ import { type ChangeResult, parseRequest } from './operations.js';
 import { statusRpcOf } from './peerMethods.js';
 import { fetchNodeStats } from './peerStats.js';
 import {
+  MasterLeaseRequest,
   NodeChangeRequest,
   RebalanceRequest,
   RecoverRequest,
@@ -374,6 +377,12 @@ export class ClusterAdmin {
     const copies = copiesOf({ ...this.#topologyAsMember.target, replicas });
     const message = `each key has ${copies} of ${replicas} copies until more nodes join`;
     return this.#submit({ kind: 'setReplicas', replicas }, copies < replicas ? { message } : {});
+  }
+
+  setLease(body: unknown): Promise<ChangeResult> {
+    const expected = `expected {"lease_ms": <${MIN_MASTER_LEASE_MS} to ${MAX_MASTER_LEASE_MS}>}`;
+    const { lease_ms: ms } = parseRequest(MasterLeaseRequest, body, expected);
+    return this.#submit({ kind: 'setLease', ms });
   }
 
   unshard(body: unknown): Promise<ChangeResult> {

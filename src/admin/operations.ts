@@ -58,6 +58,7 @@ interface ClusterChanges {
   raiseVersion: { args: z.input<typeof requests.RaiseVersionRequest>; result: ChangeResult };
   setReplicas: { args: z.input<typeof requests.ReplicasRequest>; result: ChangeResult };
   shard: { args: z.input<typeof requests.UnshardRequest>; result: ChangeResult };
+  setLease: { args: z.input<typeof requests.MasterLeaseRequest>; result: ChangeResult };
   unshard: { args: z.input<typeof requests.UnshardRequest>; result: ChangeResult };
   resetShard: { args: z.input<typeof requests.ResetShardRequest>; result: ChangeResult };
   splitRange: { args: z.input<typeof requests.SplitRequest>; result: ChangeResult };

@@ -5,7 +5,13 @@ import { FIRST_CLUSTER_VERSION, MAX_CLUSTER_VERSION } from '../base/clusterVersi
 import { DATABASES } from '../base/databases.js';
 import { MIGRATION_RATE_MAX, MIGRATION_RATE_MIN } from '../config/clusterSettings.js';
 import { MAX_SETTING_NAME, MAX_SETTING_TEXT } from '../config/runningSettings.js';
-import { MAX_REPLICAS, MAX_SPLIT_BYTES, MAX_WEIGHT } from '../topology/topology.js';
+import {
+  MAX_MASTER_LEASE_MS,
+  MAX_REPLICAS,
+  MAX_SPLIT_BYTES,
+  MAX_WEIGHT,
+  MIN_MASTER_LEASE_MS,
+} from '../topology/topology.js';
 
 export const NodeChangeRequest = z.union([
   z.strictObject({
@@ -64,6 +70,14 @@ export const RaiseVersionRequest = z.strictObject({
 
 export const ReplicasRequest = z.strictObject({
   replicas: z.int().min(1).max(MAX_REPLICAS).describe('The copies of each key, in total.'),
+});
+
+export const MasterLeaseRequest = z.strictObject({
+  lease_ms: z
+    .int()
+    .min(MIN_MASTER_LEASE_MS)
+    .max(MAX_MASTER_LEASE_MS)
+    .describe('How long a master may edit without hearing from a majority.'),
 });
 
 export const UnshardRequest = z.strictObject({

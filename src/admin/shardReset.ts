@@ -3,7 +3,7 @@
  * destroys their keys, so it is refused whenever a shard may still work.
  */
 import { type Change, ChangeError } from '../topology/change.js';
-import type { Topology } from '../topology/topology.js';
+import { isMajorityIn, type Topology } from '../topology/topology.js';
 import type { NodeStats } from './nodeStatsSchemas.js';
 import { nameShards, type ShardView, shardsIn, shardViews } from './shardStatus.js';
 
@@ -29,7 +29,7 @@ function requireCompleteView({ topology, stats, unresponsive }: ResetInputs): vo
   const { members } = topology.target;
   const present = members.filter(({ id, instanceId }) => stats.get(id)?.instanceId === instanceId);
   // A proposal is retried until it is committed, so it would destroy a shard that has come back.
-  if (2 * present.length <= members.length) {
+  if (!isMajorityIn(topology, (id) => present.some((it) => it.id === id))) {
     throw new ChangeError(
       'the members have no majority: restore them, or run "orlop cluster recover" first',
     );

@@ -24,6 +24,7 @@ import {
 import { keyspaceShareOf, loadsOf, ownersOf, type Placement } from '../topology/placement.js';
 import {
   isDraining,
+  isMajorityIn,
   type Member,
   memberOf,
   membersOf,
@@ -206,7 +207,7 @@ function availabilityOf(placement: Placement, sources: StatusSources): Availabil
   // A node that runs without this cluster's state neither votes nor serves its partitions.
   const takesPart = (id: string): boolean =>
     present.has(id) && (stats.get(id)?.cluster ?? topology?.cluster) === topology?.cluster;
-  const hasMajority = 2 * ids.filter(takesPart).length > ids.length;
+  const hasMajority = isMajorityIn(topology, takesPart);
   const all = membersOf(topology).map(({ id }) => id);
   const recovering = all.filter((id) => takesPart(id) && stats.get(id)?.recovering);
   return {
@@ -466,6 +467,8 @@ export function statusDocument(all: StatusSources): StatusDocument {
       strategy: topology?.strategy ?? 'multi-master',
       consistency: sources.consistency ?? 'one',
       sync_status: syncStatus(sources, availability),
+      ...(topology?.castingVote !== undefined && { casting_vote: topology.castingVote }),
+      ...(topology?.lease !== undefined && { lease_ms: topology.lease.ms }),
     },
     shards: sources.shards?.map(statusShardOf) ?? [],
     ...(reports.length > 0 && { remotes: statusRemotesOf(reports) }),

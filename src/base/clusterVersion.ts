@@ -20,10 +20,15 @@ export const MAX_CLUSTER_VERSION = 0xffff;
  * The cluster versions in which this release can share a cluster with others. It opens the stored
  * data of lower versions too, if no other release is running (`canRun`).
  */
-export const SUPPORTED_VERSIONS: VersionRange = { lowest: 3, highest: 3 };
+export const SUPPORTED_VERSIONS: VersionRange = { lowest: 3, highest: 4 };
 
 /** The cluster version that turns each format or command on. */
-export const FEATURES = {} as const satisfies Record<string, number>;
+export const FEATURES = {
+  /** One of two members is a majority by itself. */
+  castingVote: 4,
+  /** The topology has the length of the masters' lease. */
+  agreedLease: 4,
+} as const satisfies Record<string, number>;
 
 /**
  * The latest version that changed a file of the data directory. Raise it with such a feature: a

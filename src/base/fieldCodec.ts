@@ -73,6 +73,16 @@ export function optional<T>(codec: Codec<T>): Codec<T | undefined> {
   };
 }
 
+/** A last field that was added later. Without a value, the bytes are those of the earlier form. */
+export function trailing<T>(codec: Codec<T>): Codec<T | undefined> {
+  return {
+    write(to, value) {
+      if (value !== undefined) codec.write(to, value);
+    },
+    read: (from) => (from.remaining > 0 ? codec.read(from) : undefined),
+  };
+}
+
 /** The number of items, followed by the items. */
 export function list<T>(length: Codec<number>, item: Codec<T>): Codec<readonly T[]> {
   return {

@@ -194,6 +194,7 @@ export class AdminService {
       this.#standalone?.raise(request) ?? this.#clusterAdmin.raiseVersion(request),
     setReplicas: (request) => this.#clusterAdmin.setReplicas(request),
     shard: (request) => this.#clusterAdmin.shard(request),
+    setLease: (request) => this.#clusterAdmin.setLease(request),
     unshard: (request) => this.#clusterAdmin.unshard(request),
     splitRange: (request) => this.#clusterAdmin.splitRange(request),
     getMetrics: async ({ scope }) => {

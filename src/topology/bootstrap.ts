@@ -4,6 +4,7 @@
  */
 
 import { FIRST_CLUSTER_VERSION, supports } from '../base/clusterVersion.js';
+import { withFirstHolder } from './castingVote.js';
 import { digestOf } from './murmur.js';
 import {
   type KeyRange,
@@ -117,5 +118,5 @@ export function initialTopology(
     ...(count > 0 && { shards }),
     ...(clusterVersion > FIRST_CLUSTER_VERSION && { clusterVersion }),
   };
-  return validateTopology(first) === undefined ? first : undefined;
+  return validateTopology(first) === undefined ? withFirstHolder(first) : undefined;
 }

@@ -5,12 +5,14 @@
 import { formatRange, supports } from '../base/clusterVersion.js';
 import { tryDecode } from '../base/fields.js';
 import { isValidHost } from '../base/hosts.js';
+import { withCastingVote, withFirstHolder } from './castingVote.js';
 import { rangeOf } from './partition.js';
 import { hasPrimaries } from './roles.js';
 import {
   compareKeys,
   copiesOf,
   type Layout,
+  leaseOf,
   type Member,
   memberOf,
   membersOf,
@@ -19,7 +21,7 @@ import {
   validateTopology,
 } from './topology.js';
 import { encodeTopology, topologyDigest } from './topologyCodec.js';
-import { canRun, clusterVersionOf, haveSameVersions, versionsOf } from './versions.js';
+import { canRun, clusterVersionOf, hasFeature, haveSameVersions, versionsOf } from './versions.js';
 
 /** A proposed topology change. */
 export type Change =
@@ -58,7 +60,11 @@ export type Change =
   | ({ readonly kind: 'resetShard'; readonly shard: number } & Shard)
   /** Invalid unless all members support the version, whether they are up or not. */
   | { readonly kind: 'raiseVersion'; readonly clusterVersion: number }
-  /** Ends topology `version`, and so voids the changes that are conditional on it. */
+  | { readonly kind: 'setLease'; readonly ms: number }
+  /**
+   * Ends topology `version`, and so voids the changes that are conditional on it. Two members
+   * without a casting vote get one.
+   */
   | { readonly kind: 'advance'; readonly version: number }
   /** Commits the migration of topology `version`. Ignored if the topology has changed since. */
   | { readonly kind: 'commit'; readonly version: number };
@@ -204,7 +210,8 @@ function nextTopology(before: Topology, layout: Layout, version = before.version
     ownershipChanged || ownerOrderKey(before.target, before) !== ownerOrderKey(layout, before);
   const epoch = ownersChanged ? version : before.epoch;
   const next = { ...head, version, previousDigest: topologyDigest(before), epoch, target: layout };
-  return migrationDone ? next : { ...next, previous: refreshMembers(from, layout) };
+  const previous = migrationDone ? undefined : refreshMembers(from, layout);
+  return withCastingVote(before, { ...next, ...(previous && { previous }) });
 }
 
 /** The next version of a topology, with nothing else changed. */
@@ -214,7 +221,8 @@ function successorOf(before: Topology): Topology {
 
 function commitMigration(before: Topology, version: number): Topology {
   if (before.previous === undefined || before.version !== version) return before;
-  const { previous: _, ...next } = successorOf(before);
+  const { previous: _, ...committed } = successorOf(before);
+  const next = withCastingVote(before, committed);
   // Primaries came from the previous layout until now, so committing starts a new epoch.
   return hasPrimaries(before.strategy) ? { ...next, epoch: next.version } : next;
 }
@@ -249,6 +257,15 @@ function raiseVersion(before: Topology, clusterVersion: number): Topology {
   requireNotLowered(clusterVersionOf(before), clusterVersion);
   requireSupport(membersOf(before), clusterVersion);
   return { ...successorOf(before), clusterVersion };
+}
+
+function setLease(before: Topology, ms: number): Topology {
+  const lease = leaseOf(before);
+  if (ms === lease.ms) return before;
+  if (!hasFeature(before, 'agreedLease'))
+    throw new ChangeError('changing the lease needs "orlop cluster raise-version"');
+  const longestMs = Math.max(ms, lease.longestMs);
+  return requireValid({ ...successorOf(before), lease: { ms, longestMs } });
 }
 
 /** Long DNS names can fill the encoding before the member limit, and a migration doubles it. */
@@ -358,8 +375,10 @@ export function applyChange(before: Topology, change: Change): Topology {
       return resetShard(before, change);
     case 'raiseVersion':
       return raiseVersion(before, change.clusterVersion);
+    case 'setLease':
+      return setLease(before, change.ms);
     case 'advance':
-      return change.version === version ? successorOf(before) : before;
+      return change.version === version ? withFirstHolder(successorOf(before)) : before;
     case 'commit':
       return commitMigration(before, change.version);
   }

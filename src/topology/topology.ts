@@ -113,7 +113,31 @@ export interface Topology {
   readonly shards?: readonly Shard[];
   /** Absent while it is the first. Read it with `clusterVersionOf`. */
   readonly clusterVersion?: number;
+  /** The id of the one of two members that is a majority by itself (`castingVote.ts`). */
+  readonly castingVote?: string;
+  /** Absent until an operator has changed it. */
+  readonly lease?: LeaseLength;
 }
+
+/** The length of the masters' lease (`masterLease.ts`). */
+export interface LeaseLength {
+  readonly ms: number;
+  /** The longest that it has ever been, which bounds the grants that a node may have forgotten. */
+  readonly longestMs: number;
+}
+
+/**
+ * The default and the shortest lease equals the lowest allowed `--failure-timeout`. No node is
+ * declared dead sooner, whatever its peers' settings, so waiting for it to end delays no failover.
+ */
+export const MIN_MASTER_LEASE_MS = 2_000;
+export const MAX_MASTER_LEASE_MS = 60_000;
+
+export function leaseOf(topology: Topology | undefined): LeaseLength {
+  return topology?.lease ?? DEFAULT_LEASE;
+}
+
+const DEFAULT_LEASE: LeaseLength = { ms: MIN_MASTER_LEASE_MS, longestMs: MIN_MASTER_LEASE_MS };
 
 /** Maximum number of members. */
 export const MAX_MEMBERS = 256;
@@ -276,6 +300,12 @@ export function validateTopology(topology: Topology): string | undefined {
     return `invalid cluster version ${clusterVersion}`;
   if (previous !== undefined && previous.unsharded !== target.unsharded)
     return 'the unsharded databases cannot change during a migration';
+  const { castingVote } = topology;
+  if (castingVote !== undefined && (target.members.length !== 2 || !memberOf(target, castingVote)))
+    return 'only one of two members can have the casting vote';
+  const { ms, longestMs } = leaseOf(topology);
+  if (!isIntegerIn(ms, MIN_MASTER_LEASE_MS, Math.min(longestMs, MAX_MASTER_LEASE_MS)))
+    return `the lease must be ${MIN_MASTER_LEASE_MS} to ${MAX_MASTER_LEASE_MS} ms`;
   const problem = validateShards(topology.shards) ?? validateLayout(target, partitioner);
   return problem ?? (previous === undefined ? undefined : validateLayout(previous, partitioner));
 }
@@ -290,8 +320,17 @@ export function copiesOf(layout: Layout): number {
   return Math.min(layout.replicas, ownersIn(layout).length);
 }
 
-/** Whether a test holds for more than half of the voters, the members of the target layout. */
+/** Whether the members for which a test holds can decide a topology, and grant a lease. */
 export function isMajorityIn(
+  topology: Topology | undefined,
+  test: (id: string) => boolean,
+): boolean {
+  const holder = topology?.castingVote;
+  return holder === undefined ? isMoreThanHalfIn(topology, test) : test(holder);
+}
+
+/** Whether a test holds for more than half of the voters, the members of the target layout. */
+export function isMoreThanHalfIn(
   topology: Topology | undefined,
   test: (id: string) => boolean,
 ): boolean {

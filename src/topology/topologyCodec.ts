@@ -37,8 +37,17 @@
  *
  * A cluster version above the first follows the shards, as a u16. Later versions may add fields
  * only after it, because clients and remote clusters of earlier releases read topologies too.
+ * From version 4, these follow unless all are 0:
+ *
+ *    0              1       5               9
+ *   +--------------+-------+---------------+
+ *   | casting vote | lease | longest lease |
+ *   | u8           | u32   | u32           |
+ *   +--------------+-------+---------------+
+ *
+ * The casting vote is 1 for the first member and 2 for the second. The leases are milliseconds.
  */
-import { SUPPORTED_VERSIONS } from '../base/clusterVersion.js';
+import { FEATURES, SUPPORTED_VERSIONS } from '../base/clusterVersion.js';
 import { FieldReader, FieldWriter, FormatError } from '../base/fields.js';
 import { digestOf } from './murmur.js';
 import {
@@ -161,6 +170,19 @@ function readLayout(reader: FieldReader): Layout {
   return { members, replicas, ranges, ...optional };
 }
 
+function writeVoteAndLease(writer: FieldWriter, { target, castingVote, lease }: Topology): void {
+  if (castingVote === undefined && lease === undefined) return;
+  writer.u8(1 + target.members.findIndex(({ id }) => id === castingVote));
+  writer.u32(lease?.ms ?? 0);
+  writer.u32(lease?.longestMs ?? 0);
+}
+
+function readVoteAndLease(reader: FieldReader, { members }: Layout): Partial<Topology> {
+  const holder = oneOf([{ id: '' }, ...members], reader.u8(), 'casting vote');
+  const lease = { ms: reader.u32(), longestMs: reader.u32() };
+  return { ...(holder.id !== '' && { castingVote: holder.id }), ...(lease.ms > 0 && { lease }) };
+}
+
 /** Encodes a topology. Throws `FormatError` if it is invalid or too large. */
 export function encodeTopology(topology: Topology): Uint8Array<ArrayBuffer> {
   const problem = validateTopology(topology);
@@ -185,6 +207,7 @@ export function encodeTopology(topology: Topology): Uint8Array<ArrayBuffer> {
     writer.hex64(founder);
   }
   if (topology.clusterVersion !== undefined) writer.u16(topology.clusterVersion);
+  writeVoteAndLease(writer, topology);
   const bytes = writer.toBytes();
   if (bytes.length > MAX_TOPOLOGY_BYTES) {
     throw new FormatError(`topology of ${bytes.length} bytes exceeds ${MAX_TOPOLOGY_BYTES}`);
@@ -219,8 +242,13 @@ function readTopology(reader: FieldReader): Topology {
     ...(shardCount > 0 && { shards: Array.from({ length: shardCount }, readShard) }),
     ...(reader.remaining > 0 && { clusterVersion: reader.u16() }),
   };
-  if ((topology.clusterVersion ?? 0) <= SUPPORTED_VERSIONS.highest) reader.end();
-  return { ...topology, strategy, partitioner, ...(lostCopies > 0 && { lostCopies }) };
+  const { clusterVersion = 0, target } = topology;
+  // What follows in a version that this release does not know is of no use to it.
+  const isKnown = clusterVersion <= SUPPORTED_VERSIONS.highest;
+  const hasMore = isKnown && clusterVersion >= FEATURES.castingVote && reader.remaining > 0;
+  const more = hasMore && readVoteAndLease(reader, target);
+  if (isKnown) reader.end();
+  return { ...topology, ...more, strategy, partitioner, ...(lostCopies > 0 && { lostCopies }) };
 }
 
 /** Decodes a topology. Throws `FormatError` if it is malformed or invalid. */

@@ -479,6 +479,8 @@ it('every route responds as the document says', async () => {
   await succeed('POST /cache/restore', (await succeed('POST /cache/backup?plain=true')).body);
   await succeed('POST /cache/partitioning', { split: 'm' });
   await succeed('POST /cache/cluster/raise-version', {});
+  await succeed('POST /cache/cluster/lease', { lease_ms: 3_000 });
+  expect((await api('POST /cache/cluster/lease', { lease_ms: 1_000 })).status).toBe(400);
   await succeed('POST /cache/cluster/replicas', { replicas: 4 });
   expect((await api('POST /cache/cluster/replicas', { replicas: 8 })).status).toBe(400);
   expect((await api('POST /cache/cluster/unshard', { databases: [16] })).status).toBe(400);

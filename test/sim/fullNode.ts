@@ -464,6 +464,14 @@ export class FullNode implements Process {
     return this.#clusterState.progress.replicaState.isRecovering;
   }
 
+  /** Whether the main thread would run an edit of this key now, as its master. */
+  mayEdit(key: Uint8Array): boolean {
+    const { view } = this;
+    const isMaster = view.masterOf(key)?.id === view.self && view.hasTakenOver(key);
+    const { replicaState } = this.#clusterState.progress;
+    return isMaster && replicaState.hasLease(this.#deps.host.clock.nowMs());
+  }
+
   get cluster(): ClusterNode {
     return this.#cluster;
   }

@@ -82,8 +82,8 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
   },
   'lease-too-long': {
     file: 'src/cluster/masters/masterLease.js',
-    find: 'Math.floor(startMs) + LEASE_MS',
-    replace: 'Math.floor(startMs) + 2 * LEASE_MS',
+    find: 'Math.floor(earlierMs)',
+    replace: 'Math.floor(earlierMs) + 2000',
     description: 'a master uses its lease for twice as long as the grantors wait',
     scenario: 'queue',
     from: 5,

@@ -1,15 +1,20 @@
-/** A cluster of two with `--on-lost-majority refuse`, in which neither member is a majority. */
+/**
+ * A cluster of two with `--on-lost-majority refuse`, in which one member has the casting vote.
+ * Throughout each test, no two nodes may be able to edit the same key.
+ */
 import { afterEach, describe, expect, it } from 'vitest';
-import { seededRandom } from '../../src/base/random.js';
+import { type Random, seededRandom } from '../../src/base/random.js';
 import type { Flags } from '../../src/config/layers.js';
 import { STATUS } from '../../src/protocol/status.js';
 import { OP_GET, OP_INCR, OP_SET } from '../../src/protocol/wire.js';
+import type { Change } from '../../src/topology/change.js';
 import { bySet } from '../support/sets.js';
 import { Fleet } from './fleet.js';
 import { freeWorlds } from './world.js';
 
 /** Long enough for a failure to be detected, and for a restarted node to stop looking for peers. */
 const SETTLE_MS = 6_000;
+const WATCH_MS = 5;
 const otherThan = (id: string): string => (id === 'a' ? 'b' : 'a');
 
 afterEach(freeWorlds);
@@ -22,6 +27,24 @@ class Pair extends Fleet {
     super('ab', { hasDataDir, settings, seed });
     for (const id of 'ab') this.#acknowledged.set(this.keyOf(id), 0);
     expect(this.editors()).toBe('ab');
+    this.#watch([...this.#acknowledged.keys()].map((key) => Buffer.from(key)));
+  }
+
+  #watch(keys: readonly Uint8Array[]): void {
+    const { scheduler, nowMs } = this.world;
+    for (const key of keys) {
+      const editors = [...this.nodes.keys()].filter((id) => this.node(id).mayEdit(key));
+      if (editors.length > 1) expect.fail(`${editors} may both edit a key at ${nowMs} ms`);
+    }
+    scheduler.at(nowMs + WATCH_MS, () => this.#watch(keys));
+  }
+
+  holderOn(id: string): string | undefined {
+    return this.node(id).view.topology?.castingVote;
+  }
+
+  propose(id: string, change: Change): void {
+    this.node(id).cluster.metadata.propose(change);
   }
 
   keyOf(master: string, prefix = 'counter'): string {
@@ -63,16 +86,100 @@ class Pair extends Fleet {
   }
 }
 
-it('in a partition neither edits, and both serve reads and blind writes', () => {
-  const pair = new Pair();
+it.each([
+  ['the holder of the casting vote edits', {}, 'a'],
+  ['neither edits before cluster version 4', { 'initial-cluster-version': '3' }, ''],
+])('in a partition %s, and both serve reads and blind writes', (_, settings, editors) => {
+  const pair = new Pair(settings);
+  const keys = [pair.keyOf('a', 'page'), pair.keyOf('b', 'page')];
   pair.cut('a', 'b');
-  expect(pair.settledEditors()).toBe('');
+  expect(pair.settledEditors()).toBe(editors);
   for (const id of 'ab')
-    for (const key of [pair.keyOf('a', 'page'), pair.keyOf('b', 'page')]) {
+    for (const key of keys) {
       expect(pair.send(id, { opcode: OP_SET, key, value: id })).toBe(STATUS.OK);
       expect(pair.send(id, { opcode: OP_GET, key })).toBe(STATUS.OK);
-      expect(pair.node(id).isReady).toBe(true);
+      expect(pair.node(id).isReady).toBe(editors === '' || id === editors);
     }
+  pair.expectNoLoss();
+});
+
+it.each(['multi-master', 'primary-replica', 'chain'])(
+  'under %s, the holder edits all keys after a crash of the other, also after its own restart',
+  (strategy) => {
+    const pair = new Pair({ strategy });
+    const keys = [pair.keyOf('a', 'other'), pair.keyOf('b', 'other')];
+    pair.kill('b');
+    for (const _ of ['before the restart', 'after it']) {
+      expect(pair.settledEditors()).toBe('a');
+      for (const key of keys) expect(pair.send('a', { opcode: OP_INCR, key })).toBe(STATUS.OK);
+      pair.kill('a');
+      pair.start('a', 'ab');
+    }
+    pair.expectNoLoss();
+  },
+);
+
+it('the holder edits its own keys without a gap while the other fails', () => {
+  const pair = new Pair();
+  const key = Buffer.from(pair.keyOf('a'));
+  pair.kill('b');
+  expect(pair.world.runUntil(() => !pair.node('a').mayEdit(key), WATCH_MS, SETTLE_MS)).toBe(false);
+});
+
+it('after a crash of the holder, the other is not ready, and edits after a recovery', () => {
+  const pair = new Pair();
+  pair.kill('a');
+  expect(pair.settledEditors()).toBe('');
+  expect(pair.node('b').isReady).toBe(false);
+  expect(pair.node('b').healthIssues().join()).toContain('orlop cluster recover');
+  pair.recover('b', 'a');
+  expect(pair.settledEditors()).toBe('b');
+  pair.expectNoLoss();
+});
+
+it('two members get a casting vote when their cluster version is raised', () => {
+  const pair = new Pair({ 'initial-cluster-version': '3' });
+  expect(pair.holderOn('a')).toBeUndefined();
+  pair.propose('b', { kind: 'raiseVersion', clusterVersion: 4 });
+  pair.until('there is a holder', () => pair.holderOn('a') === 'a');
+  pair.kill('b');
+  expect(pair.settledEditors()).toBe('a');
+  pair.expectNoLoss();
+});
+
+it('a third member ends the casting vote, and its removal brings it back', () => {
+  const pair = new Pair();
+  pair.start('c', 'abc');
+  pair.expectHealthy('abc');
+  expect(pair.holderOn('a')).toBeUndefined();
+  pair.kill('a');
+  pair.until('a is dead', () => !pair.node('b').view.isAlive('a'));
+  pair.propose('b', { kind: 'forget', id: 'a' });
+  pair.until('there is a holder', () => pair.holderOn('b') === 'b');
+  pair.kill('c');
+  expect(pair.settledEditors()).toBe('b');
+});
+
+it('a longer lease outlasts a pause of its grantor, and is waited for in a partition', () => {
+  const pair = new Pair({ 'failure-timeout': '10s' });
+  const key = Buffer.from(pair.keyOf('b'));
+  const hasGap = (): boolean => {
+    pair.world.host('a').pause(5_000);
+    return pair.world.runUntil(() => !pair.node('b').mayEdit(key), WATCH_MS, 5_000);
+  };
+  expect(hasGap()).toBe(true);
+  pair.expectNoLoss();
+  pair.propose('b', { kind: 'setLease', ms: 30_000 });
+  pair.expectNoLoss();
+  expect(hasGap()).toBe(false);
+  pair.expectNoLoss();
+  // The grantor forgets its grant, and then has a shorter lease in its topology.
+  pair.cut('a', 'b');
+  pair.propose('a', { kind: 'setLease', ms: 2_000 });
+  pair.world.run(1_000);
+  pair.kill('a');
+  pair.start('a', 'ab');
+  pair.until('a has taken over', () => pair.node('a').mayEdit(key));
   pair.expectNoLoss();
 });
 
@@ -88,16 +195,6 @@ describe.each(['a', 'b'])('node %s', (id) => {
     expect(pair.settledEditors()).toBe(other);
     pair.cut('a', 'b');
     pair.start(id, 'ab');
-    expect(pair.settledEditors()).toBe(other);
-    pair.expectNoLoss();
-  });
-
-  it('crashes, and the other edits again once the cluster is recovered', () => {
-    const pair = new Pair();
-    pair.kill(id);
-    expect(pair.settledEditors()).toBe('');
-    expect(pair.node(other).healthIssues().join()).toContain('orlop cluster recover');
-    pair.recover(other, id);
     expect(pair.settledEditors()).toBe(other);
     pair.expectNoLoss();
   });
@@ -152,8 +249,48 @@ it.each(SEEDS)('stops, crashes and cuts in any order lose no edit, with seed %i'
     else if (random.below(2) === 0) pair.stop(id);
     else pair.kill(id);
     const editors = pair.settledEditors();
-    // With primaries, each side keeps its own keys.
-    if (isCut && strategy === 'multi-master') expect(editors).not.toBe('ab');
+    if (isCut) expect(editors).not.toBe('ab');
   }
   pair.expectNoLoss();
+});
+
+/** One fault or change, on a random node. A node that was removed asks to be admitted again. */
+function disturb(pair: Pair, random: Random): void {
+  const pick = (): string => 'abc'.charAt(random.below(3));
+  const id = pick();
+  const actions = [
+    () => pair.cut(id, pair.world.hosts.keys()),
+    () => pair.cut(id, pair.nodes.has('a') ? 'a' : ''),
+    () => pair.world.network.heal(),
+    () => pair.world.network.heal(),
+    () => pair.kill(id),
+    () => pair.stop(id),
+    () => pair.world.host(id).pause(random.below(SETTLE_MS)),
+    () => pair.propose(id, { kind: 'setLease', ms: 2_000 + random.below(SETTLE_MS) }),
+    () => pair.propose(id, { kind: 'setDemoted', id: pick(), demoted: true }),
+    () => {
+      const victim = pick();
+      if (victim === id || !pair.nodes.has(victim) || pair.membersOn(id) !== 'abc') return;
+      // It may run on behind the cut, with the topology of three.
+      pair.cut(victim, pair.world.hosts.keys());
+      pair.propose(id, { kind: 'forget', id: victim });
+      pair.world.run(random.below(2 * SETTLE_MS));
+    },
+  ];
+  if (pair.nodes.has(id)) actions[random.below(actions.length)]?.();
+  else pair.start(id, 'ab');
+}
+
+it.each(SEEDS)('cuts amid changes of the members leave one editor, with seed %i', (seed) => {
+  const strategy = seed % 3 === 0 ? 'primary-replica' : 'multi-master';
+  const pair = new Pair({ strategy }, true, seed);
+  const random = seededRandom(seed);
+  for (let step = 0; step < 24; step++) {
+    disturb(pair, random);
+    // The short waits put the next fault into the middle of a decision.
+    pair.world.run(random.below([5, 200, SETTLE_MS, SETTLE_MS][random.below(4)] ?? 0));
+  }
+  pair.world.network.heal();
+  for (const id of 'abc') if (!pair.nodes.has(id)) pair.start(id, 'ab');
+  pair.until('all edit again', () => pair.editors() === 'abc');
 });

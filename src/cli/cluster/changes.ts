@@ -1,11 +1,17 @@
 /** The `orlop cluster` subcommands that change the cluster, each through one admin API request. */
 import { MAX_CLUSTER_VERSION } from '../../base/clusterVersion.js';
 import { DATABASE_RULE, databasesIn, parseDatabases } from '../../base/databases.js';
+import { formatDurationExactly, parseDurationWithUnit } from '../../base/durations.js';
 import { InputError } from '../../base/errors.js';
 import { formatSize, parseSize } from '../../base/sizes.js';
 import { MIGRATION_RATE_MAX, MIGRATION_RATE_MIN } from '../../config/clusterSettings.js';
 import type { MembersDocument } from '../../protocol/http/clusterDocuments.js';
-import { MAX_REPLICAS, MAX_WEIGHT } from '../../topology/topology.js';
+import {
+  MAX_MASTER_LEASE_MS,
+  MAX_REPLICAS,
+  MAX_WEIGHT,
+  MIN_MASTER_LEASE_MS,
+} from '../../topology/topology.js';
 import {
   addConnectionFlags,
   type ClientShell,
@@ -191,8 +197,25 @@ function definePlacementChanges(cluster: CliCommand): void {
     .handle(setRate);
 }
 
+function defineSetLease(cluster: CliCommand): void {
+  const range = [MIN_MASTER_LEASE_MS, MAX_MASTER_LEASE_MS].map(formatDurationExactly).join(' to ');
+  subcommand(cluster, 'set-lease', "change the length of the masters' lease")
+    .description(
+      'Sets how long a master may edit without hearing from a majority. A longer lease rides out ' +
+        'starved hosts, and delays each failover. Raise --failure-timeout with it.',
+    )
+    .argument('<duration>', range)
+    .handle((shell: ClientShell, text: string) => {
+      const ms = parseDurationWithUnit(text);
+      if (ms < MIN_MASTER_LEASE_MS || ms > MAX_MASTER_LEASE_MS)
+        throw new InputError(`"${text}" is not a length of the lease: expected ${range}`);
+      return post('/cache/cluster/lease', { lease_ms: ms }, shell);
+    });
+}
+
 export function defineChanges(cluster: CliCommand): void {
   definePlacementChanges(cluster);
+  defineSetLease(cluster);
   subcommand(cluster, 'replace', 'replace a dead node with a standby')
     .description('Gives the partitions and weight of a member to a standby member with weight 0.')
     .argument('<node>', 'the dead member')

@@ -3,7 +3,7 @@
  * the cluster, and the first may be down.
  */
 
-import { formatDuration } from '../../base/durations.js';
+import { formatDuration, formatDurationExactly } from '../../base/durations.js';
 import { InputError } from '../../base/errors.js';
 import { endpointOf } from '../../base/hosts.js';
 import { formatSize } from '../../base/sizes.js';
@@ -46,7 +46,10 @@ const formatOptional = <T>(value: T | null, show: (value: T) => string): string 
 function summaryText({ partitioning, replication }: StatusDocument): string {
   const { factor, copies, strategy, sync_status: sync } = replication;
   const copiesText = copies === factor ? copies : `${copies} of ${factor}`;
-  return `${partitioning.algorithm}, ${strategy}, ${copiesText} copies, ${sync}`;
+  const { casting_vote: holder, lease_ms: leaseMs } = replication;
+  const vote = holder === undefined ? '' : `, casting vote ${holder}`;
+  const lease = leaseMs === undefined ? '' : `, lease ${formatDurationExactly(leaseMs)}`;
+  return `${partitioning.algorithm}, ${strategy}, ${copiesText} copies, ${sync}${vote}${lease}`;
 }
 
 function rangesText({ splitting }: StatusDocument['partitioning']): string[] {

@@ -19,13 +19,13 @@ import { isDeepStrictEqual } from 'node:util';
 import * as field from '../../base/fieldCodec.js';
 import type { Timer } from '../../base/timers.js';
 import { type MasterState, NORMAL_STATE } from '../../topology/masters.js';
-import { membersOf, NO_DIGEST, type Topology } from '../../topology/topology.js';
+import { leaseOf, membersOf, NO_DIGEST, type Topology } from '../../topology/topology.js';
 import type { LinkMonitor } from '../membership/linkMonitor.js';
 import type { CatchUpGate } from '../repair/rejoin/catchUpGate.js';
 import type { NodeContext } from '../replication/nodeContext.js';
 import { hasOldTopologyFlag } from '../shared/replicaState.js';
 import { RPC_TOPICS, type Rpc } from '../transport/rpc.js';
-import { LEASE_MS, type MasterLease } from './masterLease.js';
+import type { MasterLease } from './masterLease.js';
 import { confirmationWait, type Wait } from './roleState.js';
 
 export interface MasterHandoverDeps
@@ -192,7 +192,7 @@ export class MasterHandover {
     const { view, clock, catchUpGate } = this.#deps;
     for (const [id, sinceMs] of this.#deposedMs) {
       const isSettled = this.hasWritesOf(id) || !view.isAlive(id) || this.hasLostState(id);
-      const hasLeaseEnded = clock.monotonicMs() - sinceMs >= LEASE_MS;
+      const hasLeaseEnded = clock.monotonicMs() - sinceMs >= leaseOf(view.topology).ms;
       if (!isSettled && !hasLeaseEnded && !this.#mayFetchWritesOf(id)) continue;
       this.#deposedMs.delete(id);
       if (!isSettled) catchUpGate.onMissedWritesOf(id);

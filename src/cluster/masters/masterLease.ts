@@ -2,8 +2,10 @@
  * The lease under which a node acts as a master (Gray and Cheriton, "Leases", SOSP 1989). It covers
  * all keys of the node, and a majority of the members renews it:
  *
- *   holder    asks at time t ─▶ a majority grants ─▶ may stamp writes until t + LEASE_MS
- *   grantor   grants while the holder is in sync, and remembers that for LEASE_MS
+ *   holder    asks at time t ─▶ a majority grants ─▶ may stamp writes until t + length
+ *   grantor   grants while the holder is in sync, and remembers that for the length
+ *
+ * The length is that of the holder's topology (`leaseOf`), and a request names it.
  *
  * A successor starts once a majority knows of the holder's demotion and has no running grant to it
  * (`masterHandover.ts`). The two majorities intersect, so the lease has ended by then.
@@ -12,14 +14,23 @@
  * lease, and *bypasses* the members that are missing. It refuses them a lease until they have been
  * demoted, because they lack its writes.
  *
- * One of two members has no majority either. It acts alone only if it knows that the other does not
- * edit the same keys (`#isPassive`). Silence proves nothing, since a partition looks like a crash.
+ * Of two members, the one with the casting vote is a majority (`castingVote.ts`). A member without
+ * that vote acts alone only if it knows that the other does not edit the same keys (`#isPassive`).
+ * Silence proves nothing, since a partition looks like a crash.
  */
 import * as field from '../../base/fieldCodec.js';
+import { invariant } from '../../base/invariant.js';
 import type { Timer } from '../../base/timers.js';
-import { type ClusterConfig, FAILURE_TIMEOUT_MS } from '../../config/config.js';
+import type { ClusterConfig } from '../../config/config.js';
 import type { MasterState } from '../../topology/masters.js';
-import { memberOf, type Topology } from '../../topology/topology.js';
+import {
+  isMoreThanHalfIn,
+  leaseOf,
+  MIN_MASTER_LEASE_MS,
+  memberOf,
+  type Topology,
+} from '../../topology/topology.js';
+import { hasFeature } from '../../topology/versions.js';
 import type { LinkMonitor } from '../membership/linkMonitor.js';
 import type { NodeContext } from '../replication/nodeContext.js';
 import { RPC_TOPICS, type Rpc } from '../transport/rpc.js';
@@ -38,14 +49,9 @@ export interface MasterLeaseDeps
   readonly onChange: () => void;
 }
 
-/**
- * The length of a lease equals the lowest allowed `--failure-timeout`. No node is declared dead
- * sooner, whatever its peers' settings, so waiting for a lease to end delays no failover.
- */
-export const LEASE_MS = FAILURE_TIMEOUT_MS;
 const RENEW_MS = 500;
 /** A member that has not answered this many requests is overloaded, and gets no further one. */
-const PENDING_MAX = LEASE_MS / RENEW_MS;
+const PENDING_MAX = MIN_MASTER_LEASE_MS / RENEW_MS;
 /**
  * After this many renewal periods without being able to act as a master, a node counts as
  * *stalled*. That is less than a request's default timeout, so waiting requests can still be
@@ -58,6 +64,8 @@ export const leaseRequestCodec = field.struct({
   version: field.count,
   /** The holder's Unix time in ms; 0 if it only wants to know whether it reaches a majority. */
   timeMs: field.count,
+  /** Absent while the topology has the default length. */
+  lengthMs: field.trailing(field.u32),
 });
 export const leaseResponseCodec = field.oneOf([
   'granted',
@@ -79,13 +87,13 @@ interface Instant {
 interface Grant {
   /** The topology in which the holder was in sync. */
   readonly version: number;
-  /** When the grant began, on this node's monotonic clock and on the holder's wall clock. */
-  readonly start: Instant;
+  /** When the grant ends, on this node's monotonic clock and on the holder's wall clock. */
+  readonly end: Instant;
 }
 
-/** One attempt to renew the lease. If a majority grants it, the lease runs from `start`. */
+/** One attempt to renew the lease. If a majority grants it, the lease runs until `end`. */
 interface Round {
-  readonly start: Instant;
+  readonly end: Instant;
   readonly term: number;
   readonly responders: Set<string>;
   readonly grantors: Set<string>;
@@ -95,8 +103,8 @@ export class MasterLease {
   readonly #deps: MasterLeaseDeps;
   readonly #grants = new Map<string, Grant>();
   readonly #pendingRequests = new Map<string, number>();
-  /** When the lease was last renewed. */
-  #start: Instant | undefined;
+  /** The end of the lease, as of its last renewal. */
+  #end: Instant | undefined;
   /** Increases when this node gives its lease up, which voids the rounds under way. */
   #term = 0;
   /** The peers that made the majority of the latest round. Only they are asked in the next. */
@@ -110,6 +118,13 @@ export class MasterLease {
   #stopped: readonly string[] = [];
   #absentee: string | undefined;
   #cluster: string | undefined;
+  /** The voters and the casting vote, while there are two voters. */
+  #pair = '';
+  /**
+   * Whether the other of two members may have acted alone, or have writes from an absence of this
+   * node. The casting vote then gives no lease until that member grants one, or is demoted.
+   */
+  #needsConsent = true;
   #wasSoleMember = false;
   #wasIsolated = false;
   #timer: Timer | undefined;
@@ -144,7 +159,8 @@ export class MasterLease {
     const { view, progress, config, links } = this.#deps;
     // Renewal periods are counted instead of time. If this process was paused, much time has passed
     // without an answer, but that says nothing about its peers.
-    const isUnanswered = this.#unansweredTicks * RENEW_MS >= config.failureTimeoutMs;
+    const patienceMs = Math.max(config.failureTimeoutMs, leaseOf(view.topology).ms);
+    const isUnanswered = this.#unansweredTicks * RENEW_MS >= patienceMs;
     const broken = view.peerIds.filter((id) => links.isBroken(view.self, id));
     const lacksLinks = view.isMajority((id) => broken.includes(id));
     // A node whose links to a majority are broken keeps using them until it is demoted. Until then,
@@ -203,18 +219,28 @@ export class MasterLease {
 
   /**
    * Whether the other of two members, which is down, certainly edits none of the keys that this
-   * node would. Every topology needs both votes, so it is at most one version ahead. No single
-   * change reverses who is demoted or who owns the keys.
+   * node would. Without a casting vote, every topology needs both votes, so the other is at most
+   * one version ahead. No single change reverses who is demoted or who owns the keys.
    */
   #isPassive(id: string): boolean {
     const { view } = this.#deps;
+    const topology = view.topology as Topology;
+    if (!view.isInSync(id)) {
+      invariant(
+        topology.castingVote !== id || view.isDemoted,
+        'a demoted member has passed the casting vote to one in sync',
+      );
+      return true;
+    }
+    // The other has the casting vote, or may have got it in that version.
+    if (hasFeature(topology, 'castingVote')) return false;
     // With primaries no member is bypassed, so each of the two keeps to its own keys.
-    if (view.hasPrimaries || !view.isInSync(id)) return true;
+    if (view.hasPrimaries) return true;
     // A node that has not been confirmed since its start may lack the other's edits.
     if (!view.hasRejoined) return false;
     if (this.#stopped.includes(id) && !view.isStopping(view.self)) return true;
     // A standby owns no keys, and neither does a node that is still joining.
-    const { target, previous = target } = view.topology as Topology;
+    const { target, previous = target } = topology;
     return !memberOf(previous, id)?.weight && !!memberOf(target, view.self)?.weight;
   }
 
@@ -228,9 +254,9 @@ export class MasterLease {
     return !view.isDemoted || this.actsAlone;
   }
 
-  #now(): Instant {
+  #after(ms: number): Instant {
     const { clock } = this.#deps;
-    return { monotonicMs: clock.monotonicMs(), unixMs: Math.floor(clock.nowMs()) };
+    return { monotonicMs: clock.monotonicMs() + ms, unixMs: Math.floor(clock.nowMs()) + ms };
   }
 
   // The holder.
@@ -243,6 +269,7 @@ export class MasterLease {
     const { view, timers, onChange } = this.#deps;
     if (this.#isStopped) return;
     if (view.topology?.cluster !== this.#cluster) this.#enterCluster();
+    this.#updatePair();
     this.#updateBypassed();
     this.#updateAbsentee();
     if (!this.#isEligible) {
@@ -252,7 +279,8 @@ export class MasterLease {
     }
     // A node that acts alone grants itself the lease. So does, one last time, a node that was the
     // sole member: it was a majority until now, and the node that joins cannot grant yet.
-    else if (this.actsAlone || this.#wasSoleMember) this.#start = this.#now();
+    else if (this.actsAlone || this.#wasSoleMember)
+      this.#end = this.#after(leaseOf(view.topology).ms);
     this.#wasSoleMember = !view.hasPeers;
     this.#startRound();
     this.#publish();
@@ -261,17 +289,37 @@ export class MasterLease {
   }
 
   #enterCluster(): void {
-    const { topology, peerIds } = this.#deps.view;
-    this.#cluster = topology?.cluster;
+    this.#cluster = this.#deps.view.topology?.cluster;
     this.#wasSoleMember = false;
+    this.#needsConsent = true;
     this.#giveUp();
-    // An earlier process of this node may have granted leases just before it ended. Grants are not
-    // saved, so this one assumes a running grant to every peer.
-    for (const id of peerIds) this.#grants.set(id, { version: 0, start: this.#now() });
+    this.#grants.clear();
+    // An earlier process of this node may have granted leases just before it ended.
+    this.#assumeGrants();
+  }
+
+  #updatePair(): void {
+    const { view, progress } = this.#deps;
+    const { topology } = view;
+    if (!view.hasPeers) this.#needsConsent = false;
+    else if (progress.replicaState.isReadOnly || this.#prefersAvailability)
+      this.#needsConsent = true;
+    if (topology === undefined || !hasFeature(topology, 'castingVote')) return;
+    const pair = this.#voters.length === 2 ? [...this.#voters, topology.castingVote].join() : '';
+    // The next majority may have no member that knows of the leases which the last one has granted.
+    if (pair !== this.#pair) this.#assumeGrants();
+    this.#pair = pair;
+  }
+
+  /** Assumes that every peer has just been granted the longest lease. */
+  #assumeGrants(): void {
+    const { topology, peerIds } = this.#deps.view;
+    const end = this.#after(leaseOf(topology).longestMs);
+    for (const id of peerIds) this.#recordGrant(id, { version: 0, end });
   }
 
   #giveUp(): void {
-    this.#start = undefined;
+    this.#end = undefined;
     this.#term++;
   }
 
@@ -300,7 +348,8 @@ export class MasterLease {
     // The members that were bypassed lack this node's writes, and stay bypassed until they are
     // demoted. But if they are a majority, or have demoted this node, it may be this node that was
     // away and is behind, so it stops bypassing them.
-    const mayBeBehind = view.isDemoted || view.isMajority((id) => behind.includes(id));
+    const mayBeBehind =
+      view.isDemoted || isMoreThanHalfIn(view.topology, (id) => behind.includes(id));
     this.#bypassed = mayBeBehind ? [] : behind;
   }
 
@@ -315,21 +364,28 @@ export class MasterLease {
   #startRound(): void {
     const { view, rpc } = this.#deps;
     if (view.topology === undefined) return;
-    const { cluster, version } = view.topology;
-    const start = this.#now();
-    const round: Round = { start, term: this.#term, responders: new Set(), grantors: new Set() };
+    const { cluster, version, castingVote, lease } = view.topology;
+    const { ms } = leaseOf(view.topology);
+    const end = this.#after(ms);
+    const round: Round = { end, term: this.#term, responders: new Set(), grantors: new Set() };
     this.#grantors = [round.grantors, ...this.#grantors.slice(0, 1)];
-    const timeMs = this.#isEligible ? start.unixMs : 0;
-    const request = field.encode(leaseRequestCodec, { cluster, version, timeMs });
+    const timeMs = this.#isEligible ? end.unixMs - ms : 0;
+    const request = field.encode(leaseRequestCodec, {
+      cluster,
+      version,
+      timeMs,
+      lengthMs: lease?.ms,
+    });
     const quorum = this.#quorum?.filter((id) => view.isAlive(id)) ?? [];
-    const asked = view.isMajority((id) => quorum.includes(id)) ? quorum : this.#voters;
+    const suffices = castingVote === undefined && view.isMajority((id) => quorum.includes(id));
+    const asked = suffices ? quorum : this.#voters;
     this.#quorum = undefined;
     this.#onResponse(round, view.self, timeMs === 0 ? 'refused' : 'granted');
     for (const id of asked.filter((it) => it !== view.self && view.isAlive(it))) {
       const pending = this.#pendingRequests.get(id) ?? 0;
       if (pending >= PENDING_MAX) continue;
       this.#pendingRequests.set(id, pending + 1);
-      rpc.request(id, RPC_TOPICS.lease, request, LEASE_MS, (body) => {
+      rpc.request(id, RPC_TOPICS.lease, request, ms, (body) => {
         this.#pendingRequests.set(id, (this.#pendingRequests.get(id) ?? 1) - 1);
         const response = field.decodeIfValid(leaseResponseCodec, body);
         if (response && response !== 'noVote') this.#onResponse(round, id, response);
@@ -339,9 +395,11 @@ export class MasterLease {
 
   #onResponse(round: Round, from: string, response: LeaseResponse): void {
     const { view, progress, onChange } = this.#deps;
-    const { responders, grantors, start } = round;
+    const { responders, grantors, end } = round;
     responders.add(from);
     if (response === 'granted') grantors.add(from);
+    if (view.topology?.castingVote === view.self && from !== view.self)
+      this.#onConsent(round, response);
     // The responder has acted alone for longer than this node, and has taken over this node's keys.
     // So this node bypasses itself, and leaves those keys to the responder.
     if (response === 'bypassed' && this.actsAlone && !this.#bypassed.includes(from))
@@ -350,22 +408,38 @@ export class MasterLease {
     this.#unansweredTicks = 0;
     // A pause of a majority demotes none of it, although the other owners take its plain writes.
     const isCurrent = round.term === this.#term && !progress.replicaState.isResuming;
-    if (isCurrent && view.isMajority((id) => grantors.has(id))) {
+    if (isCurrent && this.#isGranted(round)) {
       this.#quorum ??= [...grantors];
-      if (start.monotonicMs >= (this.#start?.monotonicMs ?? 0)) this.#start = start;
+      if (end.monotonicMs >= (this.#end?.monotonicMs ?? 0)) this.#end = end;
       this.#publish();
     }
     if (view.isIsolated) onChange();
   }
 
+  /** Handles the other member's response to the holder of the casting vote. */
+  #onConsent({ term }: Round, response: LeaseResponse): void {
+    if (term !== this.#term) return;
+    this.#needsConsent = response !== 'granted';
+    if (response !== 'bypassed' || this.#deps.view.inSyncPeerIds.length === 0) return;
+    this.#giveUp();
+    this.#publish();
+  }
+
+  #isGranted({ grantors }: Round): boolean {
+    const { view } = this.#deps;
+    if (!view.isMajority((id) => grantors.has(id))) return false;
+    if (view.topology?.castingVote !== view.self || !this.#needsConsent) return true;
+    return view.inSyncPeerIds.every((id) => grantors.has(id));
+  }
+
   #publish(): void {
     const { view, progress, clock, setEnd } = this.#deps;
     let endMs = 0;
-    if (this.#start !== undefined) {
-      const { monotonicMs, unixMs } = this.#start;
+    if (this.#end !== undefined) {
+      const { monotonicMs, unixMs } = this.#end;
       // A wall clock that has been set back must not extend the lease.
-      const startMs = Math.min(unixMs, clock.nowMs() - (clock.monotonicMs() - monotonicMs));
-      endMs = view.hasPeers ? Math.floor(startMs) + LEASE_MS : Number.POSITIVE_INFINITY;
+      const earlierMs = Math.min(unixMs, clock.nowMs() - (clock.monotonicMs() - monotonicMs));
+      endMs = view.hasPeers ? Math.floor(earlierMs) : Number.POSITIVE_INFINITY;
     }
     setEnd(endMs);
     progress.replicaState.setLeaseEnd(endMs);
@@ -377,14 +451,25 @@ export class MasterLease {
     const { view, clock } = this.#deps;
     const { topology } = view;
     if (topology?.cluster !== request.cluster || !view.isMember) return 'noVote';
+    const { lengthMs = MIN_MASTER_LEASE_MS } = request;
+    // After a restart, this node would not wait for so long a grant.
+    if (lengthMs > leaseOf(topology).longestMs) return 'noVote';
     if (this.#bypassed.includes(id)) return 'bypassed';
     const isInSync = request.version > topology.version || view.isInSync(id);
     if (request.timeMs === 0 || !isInSync || id === this.#absentee) return 'refused';
-    // Requests can overtake each other, and a late one must not lower the grant's version.
-    const version = Math.max(request.version, this.#grants.get(id)?.version ?? 0);
-    const start = { monotonicMs: clock.monotonicMs(), unixMs: request.timeMs };
-    this.#grants.set(id, { version, start });
+    const end = { monotonicMs: clock.monotonicMs() + lengthMs, unixMs: request.timeMs + lengthMs };
+    this.#recordGrant(id, { version: request.version, end });
     return 'granted';
+  }
+
+  /** Requests can overtake each other, and a late one must lower neither the end nor the version. */
+  #recordGrant(id: string, grant: Grant): void {
+    const known = this.#grants.get(id) ?? grant;
+    const end = {
+      monotonicMs: Math.max(known.end.monotonicMs, grant.end.monotonicMs),
+      unixMs: Math.max(known.end.unixMs, grant.end.unixMs),
+    };
+    this.#grants.set(id, { version: Math.max(grant.version, known.version), end });
   }
 
   /**
@@ -404,13 +489,13 @@ export class MasterLease {
    */
   haveGrantsEnded(timeMs: number): boolean {
     const { view, clock, progress } = this.#deps;
-    for (const [id, { start }] of this.#grants) {
+    for (const [id, { end }] of this.#grants) {
       if (view.isInSync(id) && !this.#bypassed.includes(id)) continue;
-      const endedForMs = clock.monotonicMs() - start.monotonicMs - LEASE_MS;
+      const endedForMs = clock.monotonicMs() - end.monotonicMs;
       // Two clocks within `--max-skew` of the median differ by at most twice that. After so long,
       // the grant has ended on the clock of every possible successor.
       if (endedForMs > 2 * progress.clocks.maxSkewMs) this.#grants.delete(id);
-      else if (endedForMs < 0 || timeMs < start.unixMs + LEASE_MS) return false;
+      else if (endedForMs < 0 || timeMs < end.unixMs) return false;
     }
     return true;
   }

@@ -9,7 +9,7 @@
  * with side effects, such as sending queued writes, so the order of the checks matters.
  */
 import { lastInSync } from '../../topology/roles.js';
-import { type Member, memberOf, type Topology } from '../../topology/topology.js';
+import { isMoreThanHalfIn, type Member, memberOf, type Topology } from '../../topology/topology.js';
 import type { ClusterView } from '../../topology/view.js';
 import type { NodeContext } from '../replication/nodeContext.js';
 
@@ -191,8 +191,8 @@ export function shouldStepDown(facts: RoleFacts): boolean {
   // gain nothing, and this node would have to catch up after its restart.
   const isGone = (id: string): boolean =>
     id === view.self || !view.isAlive(id) || view.isStopping(id);
-  if (isStopping && view.isMajority(isGone)) return false;
-  // The other of two members cannot demote this one later, and needs that to go on alone.
+  if (isStopping && isMoreThanHalfIn(view.topology, isGone)) return false;
+  // The other of two members may be unable to demote this one later, and needs that to go on.
   if (isStopping && view.peerIds.length === 1) return view.peerIds.every(canSucceed);
   return view.ownGroups.every((owners) => owners.some(({ id }) => canSucceed(id)));
 }

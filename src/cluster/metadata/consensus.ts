@@ -6,7 +6,8 @@
  * that look alive would give each side of a partition its own ring and its own quorum. Instead
  * there is one history of topologies. Each version is decided by one instance of single-decree
  * Paxos whose acceptors are the members of the previous version. By induction there is at most one
- * topology per version, and a minority cannot change anything.
+ * topology per version, and a minority cannot change anything. Of two members, the one with the
+ * casting vote is the majority (`castingVote.ts`).
  *
  * Bootstrap is a Paxos instance too. Its acceptors are the nodes that `bootstrapGate.ts` has found,
  * and they become the first members. Proposers may have found different ones, so a quorum is all of
@@ -30,8 +31,15 @@
 import { FormatError } from '../../base/fields.js';
 import { invariant } from '../../base/invariant.js';
 import { initialTopology } from '../../topology/bootstrap.js';
+import { checkCastingVote } from '../../topology/castingVote.js';
 import { applyChange, type Change, ChangeError } from '../../topology/change.js';
-import { type Member, memberOf, NO_DIGEST, type Topology } from '../../topology/topology.js';
+import {
+  isMajorityIn,
+  type Member,
+  memberOf,
+  NO_DIGEST,
+  type Topology,
+} from '../../topology/topology.js';
 import { decodeTopology, encodeTopology } from '../../topology/topologyCodec.js';
 import { canRun, haveSameVersions } from '../../topology/versions.js';
 import { compareBallots, higherBallot } from '../paxos/ballot.js';
@@ -59,6 +67,7 @@ import {
   MAX_PROPOSALS,
   type OutgoingMessage,
   proposalsAfter,
+  valueChosenAlone,
   withoutDemotionsOf,
   withoutRemovalsOf,
 } from './consensusState.js';
@@ -92,6 +101,10 @@ class MetadataConsensus {
       this.onMessage(this.state.self.id, local);
     }
     const { state } = this;
+    invariant(
+      valueChosenAlone(state) === undefined,
+      'the holder of the casting vote knows each topology that it has accepted',
+    );
     const { current } = state.hardState;
     const learned = current === this.#before.current ? undefined : current;
     const persist = state.hardState !== this.#before;
@@ -134,9 +147,13 @@ class MetadataConsensus {
   }
 
   #onChosen({ instance, voters, round }: Attempt): void {
-    invariant(isMajority(round.votes, voters), 'a chosen topology was accepted by a majority');
     const topology = decodeTopology(round.value as EncodedTopology);
     const before = this.state.hardState.current;
+    invariant(
+      before ? isMajorityIn(before, (id) => round.votes.has(id)) : isMajority(round.votes, voters),
+      'a chosen topology was accepted by a majority',
+    );
+    if (before !== undefined) checkCastingVote(before, topology);
     this.update({ attempt: undefined });
     if (!this.learn(topology) && instance.group === before?.cluster) return;
     const recipients = new Set([...voters, ...topology.target.members.map(({ id }) => id)]);
@@ -213,9 +230,10 @@ class MetadataConsensus {
   }
 
   #rules({ voters }: Attempt, promisers: readonly Member[]): ProposerRules<EncodedTopology> {
-    if (this.state.hardState.current !== undefined) {
+    const { current } = this.state.hardState;
+    if (current !== undefined) {
       return {
-        isQuorum: (responders) => isMajority(responders, voters),
+        isQuorum: (responders) => isMajorityIn(current, (id) => responders.has(id)),
         change: (found) => found ?? this.#valueToPropose(promisers),
       };
     }
@@ -284,7 +302,14 @@ class MetadataConsensus {
       this.#updateHardState({ instance, acceptor });
       const message = { ...response, instance, member: this.state.self };
       this.#send(from, message);
+      if (from !== this.state.self.id) this.#learnOwnChoice();
     }
+  }
+
+  /** What the holder of the casting vote has accepted is chosen, and may end that vote. */
+  #learnOwnChoice(): void {
+    const value = valueChosenAlone(this.state);
+    if (value !== undefined && this.learn(decodeTopology(value))) this.proposeNext();
   }
 
   /** Whether this node has no topology and may vote in this bootstrap instance. */

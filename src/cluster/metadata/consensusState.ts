@@ -99,6 +99,12 @@ export function isVoter({ self }: ConsensusState, { target }: Topology): boolean
   return memberOf(target, self.id)?.instanceId === self.instanceId;
 }
 
+/** The next topology, if this node has accepted it with the casting vote. */
+export function valueChosenAlone({ self, hardState }: ConsensusState): EncodedTopology | undefined {
+  const isHolder = hardState.current?.castingVote === self.id;
+  return isHolder ? hardState.acceptor.accepted?.value : undefined;
+}
+
 /** The voters of the bootstrap; empty if this node may not vote in it now. */
 export function bootstrapVoters(state: ConsensusState): readonly string[] {
   return state.hardState.current === undefined ? (state.discoveredVoters ?? []) : [];

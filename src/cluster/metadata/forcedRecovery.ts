@@ -7,7 +7,7 @@
  * supersedes them all: a lost member that returns adopts it and joins like a new node.
  */
 import { ChangeError, forceRemoval } from '../../topology/change.js';
-import type { Topology } from '../../topology/topology.js';
+import { isMajorityIn, type Topology } from '../../topology/topology.js';
 
 /** Far more than the changes that the lost members could make before they meet a survivor. */
 const VERSION_GAP = 10_000;
@@ -49,7 +49,7 @@ export function recoveredTopology(inputs: RecoveryInputs): Topology {
   const { self, topology, confirmed } = inputs;
   const { members } = topology.target;
   const lost = lostMembers(inputs);
-  if (2 * lost.length < members.length) {
+  if (isMajorityIn(topology, (id) => !lost.includes(id))) {
     throw new ChangeError(
       'a majority of the members is reachable: use "orlop cluster forget" for a dead member',
     );

@@ -15,6 +15,7 @@
  * so it is the controller only if all live members are read-only.
  */
 
+import { needsCastingVote } from '../../topology/castingVote.js';
 import type { Change } from '../../topology/change.js';
 import { mayHaveOnlyCopy } from '../../topology/replicaSets.js';
 import {
@@ -156,7 +157,9 @@ export function reconcile(
   const ownerCount = members.filter((member) => member.weight > 0 && !lost.includes(member)).length;
   const copiesInPlace = Math.min(replicas, topology.previous?.replicas ?? replicas);
   const clusterVersion = overdueVersion(topology);
+  const { version } = topology;
   return [
+    ...(needsCastingVote(topology) ? [{ kind: 'advance', version } as const] : []),
     ...demotions(membersOf(topology), copiesInPlace, liveness, nowMs, policy),
     ...replacements(lost, standbys, replicas, ownerCount),
     ...(clusterVersion === undefined ? [] : [{ kind: 'raiseVersion', clusterVersion } as const]),

@@ -10,6 +10,7 @@
 import type { Timers } from '../../base/timers.js';
 import { validateChange } from '../../topology/change.js';
 import { mayHaveOnlyCopy } from '../../topology/replicaSets.js';
+import { isMoreThanHalfIn } from '../../topology/topology.js';
 import type { ClusterView } from '../../topology/view.js';
 import type { Controller } from './controller.js';
 
@@ -34,7 +35,9 @@ function canResign({ view, controller }: ResignationDeps): boolean {
   // second only in a cluster of two, which could not readmit it.
   if (!controller.hasSeeds && (members.length > 2 || !controller.isSeedOfMember)) return false;
   if (mayHaveOnlyCopy(topology, self, (id) => view.isAlive(id))) return false;
-  return view.hasMajority && validateChange(topology, { kind: 'forget', id: self }) === undefined;
+  // With the casting vote it could decide alone, but no member would learn of that.
+  if (!isMoreThanHalfIn(topology, (id) => view.isAlive(id))) return false;
+  return validateChange(topology, { kind: 'forget', id: self }) === undefined;
 }
 
 /**

@@ -86,6 +86,7 @@ const ROWS = {
   resetShard: ['POST', '/cache/cluster/reset-shard', 'reset_shard', 'admin', 'route'],
   raiseVersion: ['POST', '/cache/cluster/raise-version', 'raise_version', 'admin', 'route'],
   setReplicas: ['POST', '/cache/cluster/replicas', 'set_replicas', 'admin', 'route'],
+  setLease: ['POST', '/cache/cluster/lease', 'set_lease', 'admin', 'route'],
   unshard: ['POST', '/cache/cluster/unshard', 'unshard', 'admin', 'route'],
   shard: ['POST', '/cache/cluster/shard', 'shard', 'admin', 'route'],
   getPartitioning: ['GET', '/cache/partitioning', 'partitioning', 'monitor', 'route'],

@@ -532,7 +532,12 @@ export const ClusterStatus = z.object({
       owners: strings.describe('The first that is up and in sync is the master.'),
     }).optional(),
   }),
-  replication: z.object({ ...REPLICATION, sync_status: string }),
+  replication: z.object({
+    ...REPLICATION,
+    sync_status: string,
+    casting_vote: string.optional().describe('The one of two members that can go on alone.'),
+    lease_ms: int.optional().describe("The masters' lease, once it has been changed."),
+  }),
   shards: listOf({
     shard: int,
     leader: string.nullable(),

@@ -140,6 +140,7 @@ export function adminRoutes(deps: RouteDeps) {
     resetShard: post('resetShard'),
     raiseVersion: post('raiseVersion'),
     setReplicas: post('setReplicas'),
+    setLease: post('setLease'),
     unshard: post('unshard'),
     shard: post('shard'),
     splitRange: post('splitRange'),

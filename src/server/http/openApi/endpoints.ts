@@ -467,6 +467,7 @@ const CLUSTER = {
     description: 'Needs the support of all members. Earlier releases cannot join afterwards.',
   },
   setReplicas: change('Change the number of copies, by a migration', 'ReplicasRequest'),
+  setLease: change("Change the length of the masters' lease", 'MasterLeaseRequest'),
   unshard: {
     ...change('Make empty databases unsharded', 'UnshardRequest'),
     description: 'Needs all members. The databases refuse writes meanwhile.',

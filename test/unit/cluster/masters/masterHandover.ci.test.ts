@@ -1,11 +1,12 @@
 import { describe, expect, test } from 'vitest';
 import { Failover } from '../../../../src/cluster/masters/failover.js';
 import { MasterHandover } from '../../../../src/cluster/masters/masterHandover.js';
-import { LEASE_MS, MasterLease } from '../../../../src/cluster/masters/masterLease.js';
+import { MasterLease } from '../../../../src/cluster/masters/masterLease.js';
 import { ReplicationProgress } from '../../../../src/cluster/shared/replicationProgress.js';
 import type { Rpc, RpcHandler } from '../../../../src/cluster/transport/rpc.js';
 import { applyChange, type Change } from '../../../../src/topology/change.js';
 import type { Topology } from '../../../../src/topology/topology.js';
+import { MIN_MASTER_LEASE_MS } from '../../../../src/topology/topology.js';
 import { ClusterView } from '../../../../src/topology/view.js';
 import { ManualTimers } from '../../../support/manualTimers.js';
 import { SILENT_LOG } from '../../../support/silentLog.js';
@@ -192,7 +193,7 @@ describe('a master that is cut off', () => {
     cluster.cut(ids.length === 5 ? 'ae' : 'a', false);
     cluster.demote('a');
     if (ids.length === 5) cluster.demote('e');
-    expect(cluster.run(LEASE_MS + 1_000)).toEqual(['a', '', 'b']);
+    expect(cluster.run(MIN_MASTER_LEASE_MS + 1_000)).toEqual(['a', '', 'b']);
     expect(cluster.node('a').view.isIsolated).toBe(true);
   });
 
@@ -201,7 +202,7 @@ describe('a master that is cut off', () => {
     cluster.cut('a', false);
     for (const id of 'bc') cluster.start(id);
     cluster.demote('a');
-    expect(cluster.run(LEASE_MS + 1_000)).toEqual(['a', '', 'b']);
+    expect(cluster.run(MIN_MASTER_LEASE_MS + 1_000)).toEqual(['a', '', 'b']);
   });
 
   test('stamps no write later than a successor whose clock is behind', () => {
@@ -221,7 +222,7 @@ describe('a master that is cut off', () => {
     const cluster = new Cluster();
     cluster.cut('a', false);
     cluster.node('a').skewMs = -60_000;
-    expect(cluster.run(LEASE_MS)).toEqual(['a', '']);
+    expect(cluster.run(MIN_MASTER_LEASE_MS)).toEqual(['a', '']);
   });
 
   test('gets no lease after its return until it has caught up', () => {
@@ -385,7 +386,7 @@ describe('a node that stops', () => {
       a.delivers = false;
     });
     stop(cluster, 10_000);
-    expect(cluster.run(2 * LEASE_MS)).toEqual(['a', '']);
+    expect(cluster.run(2 * MIN_MASTER_LEASE_MS)).toEqual(['a', '']);
     a.delivers = true;
     expect(cluster.run(1_000)).toEqual(['', 'b']);
   });

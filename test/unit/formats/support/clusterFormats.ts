@@ -117,6 +117,13 @@ export const CLUSTER_FORMATS: readonly Format[] = [
           ...TOPOLOGY,
           target: { ...TOPOLOGY.target, unsharded: 1, resharding: 4 },
         },
+        'a casting vote and a longer lease': {
+          ...TOPOLOGY,
+          clusterVersion: 4,
+          target: { ...TOPOLOGY.target, members: [MEMBER_A, MEMBER_B] },
+          castingVote: MEMBER_B.id,
+          lease: { ms: 5_000, longestMs: 10_000 },
+        },
         'a migration of ranges': {
           ...TOPOLOGY,
           strategy: 'chain',
@@ -193,6 +200,13 @@ export const CLUSTER_FORMATS: readonly Format[] = [
         cluster: CLUSTER,
         version: 7,
         timeMs: 1_800_000_000_000,
+        lengthMs: undefined,
+      }),
+      'lease request with a length': codecSample(leaseRequestCodec, {
+        cluster: CLUSTER,
+        version: 7,
+        timeMs: 1_800_000_000_000,
+        lengthMs: 5_000,
       }),
       'link report': codecSample(linkReportCodec, {
         cluster: CLUSTER,
