@@ -47,7 +47,8 @@ function project(name: string, timeoutMs: number, include: string[]) {
     'test/support/failOnViolations.ts',
     'test/support/seed.ts',
   ];
-  if (isolate) setupFiles.push('test/e2e/support/logsOnFailure.ts');
+  if (isolate)
+    setupFiles.push('test/e2e/support/logsOnFailure.ts', 'test/e2e/support/stateHome.ts');
   if (process.env.RESULTS !== undefined) setupFiles.push('test/support/cpuTime.ts');
   // A poll gives up before its test does, so that the failure shows the last value.
   // Most polls are requests to a node, which cost both processes milliseconds.

@@ -1,6 +1,8 @@
 /** Starts and stops the servers under test, and defines their configuration. */
+import { execFileSync } from 'node:child_process';
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer } from 'node:net';
+import { memoize } from '../../src/base/memoize.js';
 import type { Defer } from './cleanup.js';
 import type { System } from './driver/messages.js';
 import { call } from './respCalls.js';
@@ -70,6 +72,12 @@ function redisPort(port: number, tls: TlsFiles | undefined): string[] {
   return ['--port', '0', '--tls-port', String(port), '--tls-auth-clients', 'no', ...files];
 }
 
+/** A round must find no state of an earlier one. Builds before 0.3.0 keep none, and lack the flags. */
+const inMemoryFlags = memoize((main): string[] => {
+  const help = execFileSync(process.execPath, [main, 'serve', '--help'], { encoding: 'utf8' });
+  return help.includes('--keep-state') ? ['--keep-state', 'false', '--lock-grace', 'false'] : [];
+});
+
 function commandLine(system: System, port: number, options: ServerOptions): CommandLine {
   const { path, data, tls, memoryMb = MEMORY_MB, hashPower = HASH_POWER } = options;
   const threads = String(options.threads);
@@ -87,8 +95,8 @@ function commandLine(system: System, port: number, options: ServerOptions): Comm
     return [path ?? 'memcached', ...address, ...limits, ...root];
   }
   const flags = ['--port', String(port), '--threads', threads, '--memory', `${memoryMb}mb`];
-  const log = data ? ['--data-dir', data.directory, '--fsync', data.fsync] : [];
   const main = path ?? ORLOP_MAIN;
+  const log = data ? ['--data-dir', data.directory, '--fsync', data.fsync] : inMemoryFlags(main);
   return [
     options.node ?? process.execPath,
     main,

@@ -28,6 +28,8 @@ export interface LocalClusterOptions {
   readonly flags: readonly string[];
   /** If set, each node gets its own subdirectory. */
   readonly dataDir: string | undefined;
+  /** The nodes' state is kept apart from that of a single node, and of clusters of other sizes. */
+  readonly stateDir?: string | undefined;
   /** If set, each node gets its own file, whose name starts with the node's. */
   readonly logFile?: string | undefined;
 }
@@ -39,7 +41,7 @@ interface NodeProcess {
 
 /** The `serve` flags of the node with index `at`. */
 export function nodeFlags(options: LocalClusterOptions, at: number): string[] {
-  const { nodes, port, flags, dataDir, logFile } = options;
+  const { nodes, port, flags, dataDir, stateDir, logFile } = options;
   const portOf = (index: number): number => port + PORT_STEP * index;
   const join = Array.from({ length: nodes }, (_, index) => `127.0.0.1:${portOf(index) + 1}`);
   const name = `node-${at + 1}`;
@@ -52,6 +54,7 @@ export function nodeFlags(options: LocalClusterOptions, at: number): string[] {
     ]),
     ...['--join', join.join(',')],
     ...(dataDir === undefined ? [] : ['--data-dir', `${dataDir}/${name}`]),
+    ...(stateDir === undefined ? [] : ['--state-dir', `${stateDir}/nodes-${nodes}`]),
     ...(logFile ? ['--log-file', `${dirname(logFile)}/${name}-${basename(logFile)}`] : []),
   ];
 }

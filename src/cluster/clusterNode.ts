@@ -74,7 +74,7 @@ export interface ClusterNode {
   readonly gossipPort: number;
   /** Hands this node's keys to their next masters, within `timeoutMs`. Call it before `leave`. */
   stepDown(timeoutMs: number, done: () => void): void;
-  /** Resigns if the node has no data directory, and announces the shutdown. Call `close` next. */
+  /** Resigns if the node's state ends with its process, and announces the shutdown. Call `close` next. */
   leave(done: () => void): void;
   /** Closes the links to the peers, and ends replication, repair and the hand-over. */
   stopData(): void;
@@ -101,6 +101,8 @@ export interface ClusterOptions
   readonly clusterState: SharedClusterState;
   /** Absent in simulations without the strong keyspace. */
   readonly strong?: StrongState | undefined;
+  /** Whether the node has a state folder by now. */
+  readonly hasStateFolder?: (() => boolean) | undefined;
   /** Simulations replace the shares of the process budget with these. */
   readonly limits?: OutboxLimits | undefined;
   readonly hintMemoryBytes?: number | undefined;
@@ -329,7 +331,7 @@ const RESTORATION_POLL_MS = 50;
 
 /** The steps of a shutdown. The parts in `control` stop with the socket. */
 function shutdownOf(
-  { config, view, gossip, clock, timers }: Context,
+  { config, view, gossip, clock, timers, hasStateFolder }: Context,
   network: Network,
   { links, controller, data }: Base,
   { handover, failover }: ReturnType<typeof createMasters>,
@@ -348,7 +350,7 @@ function shutdownOf(
       attempt(timeoutMs);
     },
     leave: (done) => {
-      if (config.dataDir !== undefined) gossip.leave(done);
+      if (config.dataDir !== undefined || hasStateFolder?.()) gossip.leave(done);
       else resign({ view, controller, timers }, () => gossip.leave(done));
     },
     stopData: () => {

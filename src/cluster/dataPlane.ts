@@ -4,6 +4,7 @@
  * them, tells them of each topology in order, and runs their housekeeping on each tick.
  */
 
+import { ignore } from '../base/ignore.js';
 import type { Config } from '../config/config.js';
 import type { DataLog } from '../persistence/dataLog.js';
 import { encryptedDevice, systemDevice } from '../persistence/disk/device.js';
@@ -15,6 +16,7 @@ import type { Topology } from '../topology/topology.js';
 import { DurableReplication, type DurableReplicationDeps } from './durable/durableReplication.js';
 import { withRoutedMerges } from './durable/routedMerges.js';
 import { stampFile } from './durable/stampFile.js';
+import { STATE_FILE_NAME } from './metadata/stateFile.js';
 import { Cleanup } from './rebalance/cleanup.js';
 import type { RemoteClusters, ReplicationParts } from './remote/remoteClusters.js';
 import { RepairScheduler, type RepairSchedulerDeps } from './repair/antiEntropy.js';
@@ -36,8 +38,23 @@ import type { NodeContext } from './replication/nodeContext.js';
 import { Replicator, type ReplicatorDeps } from './replication/replicator.js';
 import type { Forwarder } from './transport/forwarder.js';
 
+/** A node with a state folder is the same member after a restart, but has lost its cache. */
+function replicationFilesIn(folder: NonNullable<Config['stateFolder']>): ReplicationFiles {
+  const { path, loggedDatabases } = folder;
+  const hasRunBefore = systemDevice.list(path).includes(STATE_FILE_NAME);
+  const shutdownMarker = { acksBeforeSync: true, load: () => hasRunBefore, save: ignore };
+  if (loggedDatabases === 0) return { shutdownMarker };
+  return {
+    shutdownMarker,
+    clearBaseline: clearBaselineFile(systemDevice, path),
+    stamps: stampFile(writeBehindDevice(systemDevice), path),
+  };
+}
+
 /** The files of the data directory that keep the state of these parts, if the node has one. */
-export function replicationFilesOf({ dataDir, dataKeys = [], fsync }: Config): ReplicationFiles {
+export function replicationFilesOf(config: Config): ReplicationFiles {
+  const { dataDir, stateFolder, dataKeys = [], fsync } = config;
+  if (stateFolder !== undefined) return replicationFilesIn(stateFolder);
   if (dataDir === undefined) return {};
   return {
     hints: { device: writeBehindDevice(encryptedDevice(new DataKeys(dataKeys))), folder: dataDir },

@@ -328,8 +328,16 @@ export interface Config {
   readonly maxValueBytes: number;
   /** Maximum size of a value from the data log, a peer or a backup. It follows the memory. */
   readonly maxStoredBytes: number;
-  /** Directory of the data log. Without it, nothing is persisted. */
+  /** Directory of the data log. Without it, the cache is not persisted. */
   readonly dataDir?: string;
+  /** This and the next three apply only without `dataDir`: see `stateFolder.ts`. */
+  readonly stateDir?: string;
+  /** False if strong keys and durable databases may end with the process. */
+  readonly keepsState: boolean;
+  /** Whether the lack of a record of leases means that they have been lost. */
+  readonly hasLockGrace: boolean;
+  /** Set by a starting node that uses its state folder. Only the databases in the mask are logged. */
+  readonly stateFolder?: { readonly path: string; readonly loggedDatabases: number };
   readonly fsync: FsyncPolicy;
   readonly onDiskFull: DiskFullPolicy;
   /** Size at which a data log file is rotated. */

@@ -31,7 +31,15 @@ import { toRemoteConfigs } from './remoteSettings.js';
 import { toJwtConfig } from './securitySettings.js';
 import { defaultOf, getSetting, SETTING_NAMES, type SettingName, type Values } from './settings.js';
 import { toTlsConfig } from './tlsSettings.js';
-import { advertisedGossipPort, fitStoredBytes, mayGossip, RULES, type Rule } from './validation.js';
+import {
+  advertisedGossipPort,
+  fitStoredBytes,
+  keepsState,
+  mayGossip,
+  needsDataLog,
+  RULES,
+  type Rule,
+} from './validation.js';
 import { type Environment, isPlaceholder } from './variables.js';
 
 export function formatValue({ name, value }: EffectiveSetting): string {
@@ -117,7 +125,13 @@ function planMemoryFor(layer: Layer, machine: Machine): MemoryPlan {
     memoryBytes: given('memory'),
     maxValueBytes: given('max-value'),
     threads: given('threads'),
-    hasDataLog: layer.has('data-dir'),
+    hasDataLog: needsDataLog({
+      'data-dir': given('data-dir'),
+      'state-dir': given('state-dir'),
+      'keep-state': given('keep-state'),
+      port: given('port'),
+      quota: given('quota'),
+    }),
     hasHitRatioCurve: given('hit-ratio-curve'),
   });
 }
@@ -257,6 +271,9 @@ function toConfig(values: Values, budget: ProcessBudget): Omit<Config, 'settings
     maxValueBytes: values['max-value'],
     maxStoredBytes: fitStoredBytes(values, budget),
     ...optional('dataDir', values['data-dir']),
+    ...optional('stateDir', values['state-dir']),
+    keepsState: keepsState(values),
+    hasLockGrace: values['lock-grace'],
     fsync: values.fsync,
     onDiskFull: values['on-disk-full'],
     dataFileBytes: values['data-file-size'],

@@ -22,9 +22,22 @@ const ARENA_BYTES = 65_535 * PAGE_BYTES;
 /** Static data, control and sort areas, watermarks, digests, due times and key counts. */
 const ARENA_OVERHEAD_BYTES = 9 * PAGE_BYTES + 4 * MIB;
 
+type Given<Name extends keyof Values> = { readonly [Key in Name]: Values[Key] | undefined };
+type StateValues = Given<'keep-state' | 'port' | 'state-dir'>;
+
+/** A node on a random port is not found again, so by default it leaves nothing for a successor. */
+export function keepsState(values: StateValues): boolean {
+  return values['keep-state'] ?? (values.port !== 0 || values['state-dir'] !== undefined);
+}
+
+export function needsDataLog(values: StateValues & Given<'data-dir' | 'quota'>): boolean {
+  const isDurable = /:noeviction/i.test(values.quota ?? '');
+  return values['data-dir'] !== undefined || (isDurable && keepsState(values));
+}
+
 /** The most item memory in one arena, rounded down to whole MiB. */
 function arenaCapacity(values: Values, maxStoredBytes = values['max-value']): number {
-  const hasDataLog = values['data-dir'] !== undefined;
+  const hasDataLog = needsDataLog(values);
   // One lane each for the main thread, the I/O threads, the data log's jobs and the tier.
   const lanes = 1 + values.threads + (hasDataLog ? 1 : 0) + (values.tier === undefined ? 0 : 1);
   const lane = laneBytes(maxStoredBytes, !hasDataLog && !mayGossip(values));

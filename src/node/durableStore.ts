@@ -1,5 +1,5 @@
 /**
- * Creates a node's store: empty, or recovered from the data log if a data directory is configured.
+ * Creates a node's store: empty, or recovered from the data log if the node has one.
  * A loading server holds the node's port during recovery.
  */
 
@@ -9,9 +9,11 @@ import { systemRuntime } from '../base/runtime.js';
 import { bindHost } from '../config/bindAddress.js';
 import type { Config } from '../config/config.js';
 import { detectMachine, readBootId } from '../config/machine.js';
+import { dataLogFolder } from '../config/stateFolder.js';
 import type { DataLog } from '../persistence/dataLog.js';
 import { encryptedDevice } from '../persistence/disk/device.js';
 import { DataKeys } from '../persistence/disk/encryption.js';
+import { type FolderLock, lockFolder } from '../persistence/disk/lock.js';
 import { type Jobs, openJobs } from '../persistence/jobs.js';
 import { laneCount, storeOptions } from '../persistence/storeOptions.js';
 import type { TlsCredentials } from '../security/tlsFiles.js';
@@ -19,13 +21,16 @@ import { type LoadingServer, openLoadingServer } from '../server/listeners/loadi
 import { Store } from '../store/store.js';
 import { openRaftStorage } from '../strong/openRaftStorage.js';
 import type { FileStorage } from '../strong/storage.js';
+import { readLoggedDatabases, saveLoggedDatabases } from './stateFolder.js';
 import { prepareUpgrade } from './versionChecks.js';
 
 export interface DurableStore {
   readonly store: Store;
   readonly dataLog: DataLog | undefined;
-  /** The state of the Raft groups, if there is a data directory. */
+  /** The state of the Raft groups, if the node has saved state. */
   readonly raftStorage?: FileStorage | undefined;
+  /** Of a state folder without a data log, which would lock it. */
+  readonly folderLock?: FolderLock | undefined;
   /** Still holds the port. The node must close it before listening. */
   readonly loadingServer: LoadingServer | undefined;
 }
@@ -37,11 +42,18 @@ export async function openStore(
   log: Logger,
   tls?: TlsCredentials,
 ): Promise<DurableStore> {
-  const folder = config.dataDir;
+  const { stateFolder } = config;
+  if (stateFolder) log.info({ folder: stateFolder.path }, 'using the state folder');
+  const folder = dataLogFolder(config);
   if (folder === undefined) {
     const store = createStore(config, storeOptions(config, threads));
-    return { store, dataLog: undefined, loadingServer: undefined };
+    const saved = stateFolder && openWithoutLog(stateFolder.path, config, log);
+    return { store, dataLog: undefined, loadingServer: undefined, ...saved };
   }
+  const databases = stateFolder && {
+    before: readLoggedDatabases(folder),
+    now: stateFolder.loggedDatabases,
+  };
   prepareUpgrade(config, folder, log);
   // Imported lazily, so that a node without a data directory pays nothing for it.
   const { DataLog } = await import('../persistence/dataLog.js');
@@ -56,12 +68,13 @@ export async function openStore(
     fileBytes: config.dataFileBytes,
     device: encryptedDevice(keys),
     tierBytes: config.tierBytes,
+    databases,
     logger: log,
   });
   let loadingServer: LoadingServer | undefined;
   let jobs: Jobs | undefined;
   try {
-    const raftStorage = openRaftStorage(config, systemRuntime, log);
+    const raftStorage = openRaftStorage(folder, config, systemRuntime, log);
     const lanes = laneCount(threads, true);
     const options = storeOptions(config, threads);
     const progress = () => dataLog.loadProgress;
@@ -74,11 +87,23 @@ export async function openStore(
     // A standalone node writes without entries, after which no position would be true.
     if (!config.cluster.gossipEnabled) dataLog.positions.clear();
     await dataLog.start(store, { jobs, lane: lanes - 1, tierLane: options.tier && lanes });
+    // Only now, because the log has just begun with the positions that `before` allows.
+    if (databases && databases.now !== databases.before) saveLoggedDatabases(folder, databases.now);
     return { store, dataLog, raftStorage, loadingServer };
   } catch (error) {
     await jobs?.close().catch(ignore);
     await loadingServer?.close().catch(ignore);
     await dataLog.close();
+    throw error;
+  }
+}
+
+function openWithoutLog(folder: string, config: Config, log: Logger) {
+  const folderLock = lockFolder(folder);
+  try {
+    return { folderLock, raftStorage: openRaftStorage(folder, config, systemRuntime, log) };
+  } catch (error) {
+    folderLock.release();
     throw error;
   }
 }

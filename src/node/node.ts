@@ -23,12 +23,14 @@ import { replicationFilesOf } from '../cluster/dataPlane.js';
 import { resolveHost } from '../cluster/discovery/dns.js';
 import { expectedNodeName, openNetwork } from '../cluster/network.js';
 import { createClusterState, type SharedClusterState } from '../cluster/sharedClusterState.js';
+import { RPC_TOPICS } from '../cluster/transport/rpc.js';
 import { bindHost, checkProtectedMode } from '../config/bindAddress.js';
 import type { Config, PortProtocol, ProtocolPorts } from '../config/config.js';
 import { openFilesMax } from '../config/machine.js';
 import { eventRingBytes } from '../config/processBudget.js';
 import { shutdownTimeoutMs } from '../config/shutdownTimes.js';
 import { checkPlaintext } from '../config/tlsSettings.js';
+import { diskQueue } from '../persistence/disk/writeBehind.js';
 import { limitsOf } from '../pipeline/sessions/limits.js';
 import { DRAINING, SERVING, SharedState } from '../pipeline/sharedState.js';
 import { DiskFailedError } from '../protocol/errors.js';
@@ -48,6 +50,7 @@ import { StrongService } from '../strong/strongService.js';
 import { ClusterView } from '../topology/view.js';
 import { AdminService } from './adminService.js';
 import { LAZY_CALL_RUNNER, loadCommandRunner } from './commandRunner.js';
+import { DeferredState } from './deferredState.js';
 import { drainNode } from './drain.js';
 import { type DurableStore, openStore } from './durableStore.js';
 import { publishEventLoopDelay } from './eventLoopDelay.js';
@@ -62,6 +65,7 @@ import {
   checkConnectionLimit,
   checkResourceLimits,
 } from './startupChecks.js';
+import { checkLogged, withStateFolder } from './stateFolder.js';
 import { createIoWorker, Supervisor } from './supervisor.js';
 import { checkDirectoryVersion, openStandaloneVersion } from './versionChecks.js';
 
@@ -124,9 +128,10 @@ export interface StartOptions {
 }
 
 /** Starts a node. Throws `InputError` for problems that the user must fix. */
-export async function startNode(config: Config, options: StartOptions = {}): Promise<Node> {
-  checkProtectedMode(config);
-  checkPlaintext(config);
+export async function startNode(given: Config, options: StartOptions = {}): Promise<Node> {
+  checkProtectedMode(given);
+  checkPlaintext(given);
+  const config = withStateFolder(given);
   checkDirectoryVersion(config);
   const name = expectedNodeName(config, config.port);
   const logging = await NodeLogging.open(config, name, systemTimers);
@@ -211,6 +216,7 @@ class RunningNode implements Node {
   readonly #changeRecorder: ChangeRecorder;
   readonly #thread: ServerThread;
   readonly #clusterState: SharedClusterState | undefined;
+  readonly #deferredState: DeferredState | undefined;
   readonly #strong: StrongService;
   readonly #sweeper: Sweeper;
   readonly #fieldSweeper: FieldSweeper;
@@ -235,11 +241,15 @@ class RunningNode implements Node {
     this.#broker = new Broker(this.threads + 1);
     this.#lane = store.openLane(0);
     this.#clusterState = createClusterState(config, store, parts.dataLog?.positions);
+    const onKept = (): void => this.#announceStateFolder();
+    if (raftStorage === undefined && config.keepsState)
+      this.#deferredState = new DeferredState({ ...systemRuntime, config, log: this.#log, onKept });
     this.#strong = new StrongService({
       ...systemRuntime,
       config,
       log: this.#log,
       storage: raftStorage,
+      deferred: this.#deferredState,
       view: this.#view,
       credentials: this.#clusterState?.credentials,
       isSilent: () => this.#sharedState.isSilent(systemRuntime.clock.nowMs()),
@@ -341,6 +351,7 @@ class RunningNode implements Node {
     const { quotas = [] } = next;
     const hasNewQuotas = !isDeepStrictEqual(next.quotas, previous.quotas);
     // The steps that can fail come first.
+    if (hasNewQuotas) checkLogged(this.#config, next);
     if (hasNewQuotas) store.checkQuotas(quotas);
     if (previous.fsync === 'always' && next.fsync !== 'always')
       this.#cluster?.data.repairs.recoveryGate.allowAcksBeforeSync();
@@ -474,8 +485,20 @@ class RunningNode implements Node {
     const cluster = await this.#startCluster(clusterState, isEmpty);
     checkCertificateHost(this.#config, this.#parts.tls?.current, cluster.gossip.self, this.#log);
     this.#events.serve(cluster.gossip.rpc);
+    cluster.gossip.onAppState(RPC_TOPICS.stateFolder, () => this.#deferredState?.keep());
+    this.#announceStateFolder();
     this.#adminService.attachCluster(cluster);
     void cluster.decommission.done.then(() => this.#onDecommissioned());
+  }
+
+  get #hasStateFolder(): boolean {
+    return this.#config.stateFolder !== undefined || this.#deferredState?.isKept === true;
+  }
+
+  /** The members that have no strong key must save their votes too, or a restart ends a majority. */
+  #announceStateFolder(): void {
+    if (!this.#hasStateFolder) return;
+    this.#cluster?.gossip.publishState(RPC_TOPICS.stateFolder, 1, new Uint8Array(0));
   }
 
   async #startCluster(clusterState: SharedClusterState, isEmpty: boolean): Promise<ClusterNode> {
@@ -501,6 +524,8 @@ class RunningNode implements Node {
       this.#cluster = buildCluster(network, {
         ...shared,
         ...replicationFilesOf(config),
+        hardStateStore: this.#deferredState?.hardStateStore,
+        hasStateFolder: () => this.#hasStateFolder,
         thread: this.#thread,
         dataLog: this.#parts.dataLog,
         strong: this.#strong.groups,
@@ -644,5 +669,8 @@ class RunningNode implements Node {
     await this.#parts.dataLog?.close(() => {
       if (haveThreadsStopped) this.#cluster?.data.onCleanShutdown();
     });
+    await new Promise((resolve) => diskQueue.whenDrained(resolve));
+    this.#deferredState?.release();
+    this.#parts.folderLock?.release();
   }
 }

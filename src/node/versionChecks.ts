@@ -7,6 +7,7 @@ import { systemRuntime } from '../base/runtime.js';
 import { withStateErrors } from '../cluster/metadata/controllerSetup.js';
 import { startingVersion } from '../cluster/metadata/startingVersion.js';
 import type { Config } from '../config/config.js';
+import { savedStateFolder } from '../config/stateFolder.js';
 import { type Device, encryptedDevice, systemDevice } from '../persistence/disk/device.js';
 import { DataKeys } from '../persistence/disk/encryption.js';
 import { recordVersion } from '../persistence/disk/versionFile.js';
@@ -19,11 +20,13 @@ const deviceOf = ({ dataKeys = [] }: Config): Device => encryptedDevice(new Data
 
 /** Call before anything is written. Throws `InputError` if the release cannot use the directory. */
 export function checkDirectoryVersion(config: Config): void {
+  const folder = savedStateFolder(config);
+  if (folder === undefined) return;
   try {
-    if (config.dataDir !== undefined) checkFormats(deviceOf(config), config.dataDir);
+    checkFormats(deviceOf(config), folder);
   } catch (error) {
     // Opening the data log explains a path that is not a directory.
-    if (codeOf(error) !== 'ENOTDIR') throw toFolderError(error, config.dataDir ?? '');
+    if (codeOf(error) !== 'ENOTDIR') throw toFolderError(error, folder);
   }
 }
 
@@ -41,12 +44,12 @@ export function prepareUpgrade(config: Config, folder: string, log: Logger): voi
 
 /** Call with the data directory locked. */
 export function openStandaloneVersion(config: Config): StandaloneVersion {
-  const { dataDir } = config;
+  const folder = savedStateFolder(config);
   return new StandaloneVersion(startingVersion(config), (version) => {
     try {
-      if (dataDir !== undefined) recordVersion(failFastDevice(systemDevice), dataDir, version);
+      if (folder !== undefined) recordVersion(failFastDevice(systemDevice), folder, version);
     } catch (error) {
-      throw toFolderError(error, dataDir ?? '');
+      throw toFolderError(error, folder ?? '');
     }
   });
 }

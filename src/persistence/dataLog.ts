@@ -5,7 +5,9 @@
  *   opened ──recover──▶ recovered ──start──▶ running ⇄ full or hung
  *                                               └──▶ failed or abandoned    then closed
  */
+
 import { MessageChannel, type MessagePort, Worker } from 'node:worker_threads';
+import { ALL_DATABASES } from '../base/databases.js';
 import { messageOf } from '../base/errors.js';
 import { bundleEntry } from '../base/packageRoot.js';
 import type { Runtime } from '../base/runtime.js';
@@ -37,6 +39,8 @@ export interface DataLogDeps
   readonly onDiskFull: DiskFullPolicy;
   /** See `WalWriterDeps`. */
   readonly bootId: string;
+  /** Masks of the databases that it has logged so far, and will log. Default: all. */
+  readonly databases?: { readonly before: number; readonly now: number } | undefined;
 }
 
 export interface DataLogStartOptions {
@@ -80,6 +84,8 @@ export class DataLog {
     this.#deps = deps;
     this.#opened = opened;
     this.walState = WalState.create(deps.fsync);
+    const logged = deps.databases?.now ?? ALL_DATABASES;
+    this.walState.activeFile.set('skippedDatabases', ALL_DATABASES & ~logged);
     this.#space = diskSpaceOf(deps.folder);
   }
 
@@ -167,7 +173,9 @@ export class DataLog {
     });
     this.#loadProgress.share = 1;
     this.hasSkippedRecords = recovered.rejected > 0 || recovered.sinceMs > 0;
-    this.positions = recoverPositions(logged, this.#opened, recovered);
+    // A peer's quota can make a database durable whose keys this log does not take.
+    const hasAllOf = recovered.hasAllOf & (this.#deps.databases?.before ?? ALL_DATABASES);
+    this.positions = recoverPositions(logged, this.#opened, { hasAllOf });
     const { store: _, hasAllOf: __, ...stats } = recovered;
     logger.info({ folder, ...stats, tookMs: Math.round(stats.tookMs) }, 'data log loaded');
     if (recovered.rejected > 0) {

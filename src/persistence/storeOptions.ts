@@ -1,6 +1,8 @@
 /** The size and the lanes of a node's store, from its settings. */
+
 import { type Config, feedBytes } from '../config/config.js';
 import { eventRingBytes } from '../config/processBudget.js';
+import { dataLogFolder } from '../config/stateFolder.js';
 import type { TierOptions } from '../store/arena.js';
 import type { StoreOptions } from '../store/store.js';
 import { TIER_MIN_VALUE_BYTES, TIER_VALUES_SHARE } from './format/location.js';
@@ -29,7 +31,7 @@ function tierOptions({ tierBytes, memoryBytes }: Config): TierOptions | undefine
 
 /** `threads` is the number of I/O threads. */
 export function storeOptions(config: Config, threads: number): StoreOptions {
-  const hasDataLog = config.dataDir !== undefined;
+  const hasDataLog = dataLogFolder(config) !== undefined;
   const tier = tierOptions(config);
   // With a tier, the data log's writer thread gets an extra lane after all the others.
   const lanes = laneCount(threads, hasDataLog) + (tier === undefined ? 0 : 1);

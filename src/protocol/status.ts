@@ -108,6 +108,13 @@ const TABLE = {
     'UNAVAILABLE',
     'no master of the key is confirmed by a majority of the nodes; nothing was written',
   ],
+  NOT_PERSISTENT: [
+    42,
+    503,
+    'FAILED_PRECONDITION',
+    'the node has nowhere to keep strong keys, or a lock with a ttl above 15 s: set --data-dir ' +
+      'or --state-dir, or for strong keys --keep-state false',
+  ],
 } satisfies Record<string, [code: number, http: number, grpc: string, message: string]>;
 
 /** The stable name of a status, such as `NOT_FOUND`. */

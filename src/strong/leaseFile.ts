@@ -1,21 +1,14 @@
 /**
  * Where a node without a data directory notes its leases (`leaseLedger.ts`): one file for each
- * port, in the user's state directory. It need only outlast the process, so it is never synced.
+ * port, in `state-dir`. It need only outlast the process, so it is never synced.
  */
 import { closeSync, mkdirSync, openSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
-import { homedir } from 'node:os';
-import { isAbsolute, join } from 'node:path';
+import { join } from 'node:path';
 import { microtasks } from '../base/coalesce.js';
 import { codeOf } from '../base/errors.js';
 import type { LeaseFiles } from './leaseLedger.js';
 
-/** Follows the XDG Base Directory Specification. Throws if the user has no home. */
-function stateFolder(): string {
-  const { XDG_STATE_HOME: folder = '' } = process.env;
-  return join(isAbsolute(folder) ? folder : join(homedir(), '.local', 'state'), 'orlop');
-}
-
-export function systemLeaseFiles(ownPort: number, folderOf = stateFolder): LeaseFiles {
+export function systemLeaseFiles(ownPort: number, folderOf: () => string): LeaseFiles {
   const pathOf = (port: number): string => join(folderOf(), `leases-${port}`);
   /** The grants of one batch share a descriptor. The next batch notices if the file has gone. */
   let descriptor: number | undefined;

@@ -5,11 +5,13 @@
  * - The node notes each lease in a small file before the grant is acknowledged. The next process on
  *   its port withholds those locks until their leases end, and grants higher tokens than they had.
  * - The earlier process may have had another disk, as in a container that was replaced. So a node
- *   that other machines can reach also grants no lock in a *grace period* after the founding, as an
- *   NFS server does after a restart. So does a node that cannot use its file.
+ *   that finds no file grants no lock in a *grace period*, as an NFS server does after a restart.
+ *   Nor does one that cannot use its file, or that other machines can reach, since its predecessor
+ *   may have run on one of them.
+ * - A node that cannot use its file grants no lease that would outlast the next grace period.
  *
  * The file has a line for each grant, renewal and release, and the last line of a lock counts. It
- * holds digests in place of names and owners.
+ * holds digests in place of names and owners. Its first line says since when it has all leases.
  */
 import { createHash } from 'node:crypto';
 import type { Clock } from '../base/clock.js';
@@ -33,6 +35,8 @@ export interface LeaseLedgerDeps {
   readonly files: LeaseFiles;
   /** Whether clients on other machines can connect. */
   readonly isExposed: boolean;
+  /** Whether the lack of a file is known to mean that no lock has been granted. */
+  readonly isFirstStart: boolean;
   /** The ports of the other members. Any of them may have led the shard of a lock. */
   readonly peerPorts: () => readonly number[];
 }
@@ -50,6 +54,7 @@ export interface Lease {
 }
 
 const LINE = /^([\w-]+) ([\w-]+) (\d+) (\d+) (\d+)\n/gm;
+const FIRST_LINE = /^- - (\d+) /;
 /** The file is rewritten after this many new lines, and one more for each lease. */
 const MIN_REWRITE_LINES = 4096;
 /** A token adds its log index to the time, which is less than this for 4 * 10^9 entries. */
@@ -70,6 +75,8 @@ export class LeaseLedger {
   /** The latest time in any token that the files have had. */
   #wallMs = 0;
   #minWallMs = 0;
+  /** The leases from before this Unix time may be missing. */
+  #completeSinceMs: number;
   /** The lines that may be appended before the next rewrite. */
   #spareLines = 0;
   #isWritable = false;
@@ -78,6 +85,7 @@ export class LeaseLedger {
 
   constructor(deps: LeaseLedgerDeps) {
     this.#deps = deps;
+    this.#completeSinceMs = Math.ceil(deps.clock.nowMs());
   }
 
   /** The lowest time for a new token, even if the clock has been set back since the restart. */
@@ -93,9 +101,17 @@ export class LeaseLedger {
     return !!lease && lease.generation !== generation && lease.endMs > this.#deps.clock.nowMs();
   }
 
+  /** Whether a lease would reach the file. After a failure, it tries the file again. */
+  canRecord(): boolean {
+    this.#load();
+    if (!this.#isWritable) this.#rewrite();
+    return this.#isWritable;
+  }
+
   #isInGrace(generation: number): boolean {
     const { clock, log, isExposed } = this.#deps;
-    if (!isExposed && !this.#hasFailed) return false;
+    const isComplete = clock.nowMs() >= this.#completeSinceMs + LOCK_GRACE_MS;
+    if (isComplete && !isExposed && !this.#hasFailed) return false;
     const ageMs = clock.nowMs() - generation;
     // A clock that has been set far back must not withhold all locks for that long.
     if (Math.abs(ageMs) >= LOCK_GRACE_MS) return false;
@@ -133,10 +149,20 @@ export class LeaseLedger {
     const ports = [files.ownPort, ...peerPorts()].filter((port) => !this.#readPorts.has(port));
     for (const port of ports) {
       this.#readPorts.add(port);
-      this.#attempt(() => this.#merge(files.read(port)));
+      this.#attempt(() => {
+        const text = files.read(port);
+        if (port === files.ownPort) this.#completeSinceMs = this.#completeSinceIn(text);
+        this.#merge(text);
+      });
     }
     // This also shows whether the earlier process could write its file.
     if (ports.length > 0) this.#rewrite();
+  }
+
+  #completeSinceIn(text: string): number {
+    const [, sinceMs] = FIRST_LINE.exec(text) ?? [];
+    if (sinceMs !== undefined) return Number(sinceMs);
+    return this.#deps.isFirstStart ? 0 : this.#completeSinceMs;
   }
 
   #merge(text: string): void {
@@ -155,7 +181,8 @@ export class LeaseLedger {
     const { clock, files } = this.#deps;
     const nowMs = clock.nowMs();
     for (const [key, { endMs }] of this.#leases) if (endMs <= nowMs) this.#leases.delete(key);
-    const latest = { key: '-', owner: '-', generation: 0, wallMs: this.#wallMs, endMs: 0 };
+    const generation = this.#completeSinceMs;
+    const latest = { key: '-', owner: '-', generation, wallMs: this.#wallMs, endMs: 0 };
     this.#spareLines = MIN_REWRITE_LINES + this.#leases.size;
     const text = [latest, ...this.#leases.values()].map(lineOf).join('');
     this.#isWritable = this.#attempt(() => files.replace(text));
@@ -166,7 +193,8 @@ export class LeaseLedger {
       access();
       return true;
     } catch (error) {
-      const message = 'cannot keep the leases of locks for a restart; use --data-dir';
+      const message =
+        'cannot keep the leases of locks for a restart; set --data-dir or --state-dir';
       if (!this.#hasFailed) this.#deps.log.warn({ reason: messageOf(error) }, message);
       this.#hasFailed = true;
       return false;

@@ -1,4 +1,4 @@
-/** Opens the Raft file of a node's data directory. */
+/** Opens the Raft file of a node's data directory or state folder. */
 import { join } from 'node:path';
 import { messageOf } from '../base/errors.js';
 import type { Logger } from '../base/logger.js';
@@ -56,16 +56,15 @@ function writeBackup(
 }
 
 /**
- * Call it with the directory locked, and before the cluster state is read. Returns undefined
- * without a data directory. Throws `InputError` if the file is corrupt or its key is missing.
+ * Call it with the folder locked, and before the cluster state is read. Throws `InputError` if the
+ * file is corrupt or its key is missing.
  */
 export function openRaftStorage(
-  config: Config,
+  folder: string,
+  { dataKeys = [] }: Config,
   runtime: Runtime,
   log: Logger,
-): FileStorage | undefined {
-  const { dataDir: folder, dataKeys = [] } = config;
-  if (folder === undefined) return undefined;
+): FileStorage {
   dropIdentityWithoutRaftFile(systemDevice, folder, log);
   const keys = new DataKeys(dataKeys);
   const path = join(folder, CLUSTER_RAFT_FILE);

@@ -16,6 +16,7 @@ import { STATUS } from '../protocol/status.js';
 import {
   FLAG_IF_PRESENT,
   FLAG_NO_VALUE,
+  FLAG_TTL,
   FLAG_VERSION,
   OP_DELETE,
   OP_DUMP_SHARD,
@@ -33,6 +34,7 @@ import { replay } from './savedReplicas.js';
 import { scanShard } from './scan.js';
 import {
   lockOf,
+  mayStoreKey,
   type OnLease,
   type Outcome,
   StateMachine,
@@ -51,7 +53,7 @@ export interface ReplicaDeps extends Runtime, Pick<RaftDeps, 'retainedBytes'> {
   readonly quotaBytes: number;
   readonly storage: RaftStorage;
   readonly transport: RaftTransport;
-  /** Present if `storage` ends with the process, and clients can find the next one. */
+  /** Present if `storage` may end with the process, and clients can find the next one. */
   readonly leases?: LeaseLedger | undefined;
   /** Has `flush` called at the end of this tick. */
   readonly scheduleFlush: (replica: Replica) => void;
@@ -181,6 +183,10 @@ export class Replica {
 
   /** Proposes a write, or rejects it for the quota. Requires `raft.canPropose` and room. */
   write(request: StrongRequest): void {
+    if (!this.#canKeep(request)) {
+      request.respondWithStatus(STATUS.NOT_PERSISTENT);
+      return;
+    }
     if (this.#withholds(request)) return;
     const { term } = this.raft;
     if (this.#backlog.term !== term) this.#backlog = { term, bytes: 0, growth: new Usage() };
@@ -196,6 +202,14 @@ export class Replica {
     this.#backlog.bytes += PROPOSAL_OVERHEAD_BYTES + request.bytes.length;
     this.#backlog.growth.add(request.author, growthBytes);
     request.mayBeApplied = true;
+  }
+
+  /** Whether the node's next process would honour what a request writes. */
+  #canKeep({ opcode, bytes }: StrongRequest): boolean {
+    const { storage, leases } = this.#deps;
+    if (mayStoreKey(opcode)) return storage.keep?.() ?? true;
+    if (opcode !== OP_LOCK || leases === undefined) return true;
+    return Number(lockOf(bytes).field(FLAG_TTL)) <= LOCK_GRACE_MS || leases.canRecord();
   }
 
   /** Gives the holders of the locks that a reset of the shard has deleted the time to find out. */
@@ -346,11 +360,13 @@ export class Replica {
 
   #settle(proposal: Proposal, term: number, outcome: Outcome | undefined): void {
     const { request } = proposal;
-    if (proposal.term === term && outcome !== undefined) this.#respond(request, outcome);
-    else {
+    if (proposal.term !== term || outcome === undefined) {
       request.mayBeApplied = false;
       this.#deps.retry(request);
-    }
+    } else if (request.opcode === OP_LOCK && !this.#canKeep(request)) {
+      // The record of this very lease has failed.
+      request.fail();
+    } else this.#respond(request, outcome);
   }
 
   /** Small requests can ask for large values, which are copied only if they will be sent. */

@@ -49,6 +49,7 @@ import {
   OP_TOUCH,
   OP_TXN,
   OP_UNLOCK,
+  REQUEST_OPCODE_AT,
   RESPONSE_HAS_VALUE,
   RESPONSE_TTL,
   RESPONSE_VERSION,
@@ -188,8 +189,18 @@ export function timeOf(command: Uint8Array): number {
   return cursor.load(command, TIME_BYTES).timeMs;
 }
 
+/** Whether a request with this opcode can store a key other than a lock. */
+export function mayStoreKey(opcode: number | undefined): boolean {
+  return opcode === OP_SET || opcode === OP_INCR || opcode === OP_TXN;
+}
+
+/** The same for the command of a log entry. */
+export function storesKey(command: Uint8Array): boolean {
+  return mayStoreKey(command[TIME_BYTES + REQUEST_OPCODE_AT]);
+}
+
 /** The key of a request and, if it is a LOCK or an UNLOCK, its owner. */
-export function lockOf(request: Uint8Array): Pick<Operations, 'keyText' | 'owner'> {
+export function lockOf(request: Uint8Array): Pick<Operations, 'keyText' | 'owner' | 'field'> {
   return cursor.load(request, 0);
 }
 

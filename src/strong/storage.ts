@@ -41,6 +41,8 @@ export interface RaftStorage {
   readonly recovered: Map<number, SavedReplica>;
   /** `DISK_FULL` or `DISK_FAILED` while nothing can be saved, otherwise 0. */
   readonly failure: number;
+  /** Call it before a strong key is stored. Returns false if there is nowhere to keep it. */
+  keep?(): boolean;
   /** Sets the functions that return the current state of each shard's replica. */
   track(replicas: readonly (() => SavedReplica)[]): void;
   saveState(shard: number, replica: SavedReplica): void;
@@ -56,7 +58,7 @@ export interface RaftStorage {
   setAside(dumps: readonly Uint8Array[]): string | undefined;
 }
 
-/** For a node without a data directory, whose Raft ids end with its process. */
+/** For a node that keeps no state, whose Raft ids end with its process. */
 export function volatileStorage(): RaftStorage {
   return {
     recovered: new Map(),

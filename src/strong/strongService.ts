@@ -4,6 +4,7 @@ import { Forwarder } from '../cluster/transport/forwarder.js';
 import type { PeerCredentials } from '../cluster/transport/peerCredentials.js';
 import { isLoopback } from '../config/bindAddress.js';
 import type { Config } from '../config/config.js';
+import { stateDirOf } from '../config/stateFolder.js';
 import { createBootstrap, initialTopology } from '../topology/bootstrap.js';
 import { nodeOfRaftId } from '../topology/shards.js';
 import { NO_DIGEST } from '../topology/topology.js';
@@ -13,7 +14,12 @@ import { systemLeaseFiles } from './leaseFile.js';
 import { LeaseLedger } from './leaseLedger.js';
 import type { RaftGroups, RaftGroupsDeps } from './raftGroups.js';
 import { isSelfContained } from './savedReplicas.js';
-import { type FileStorage, type SavedReplica, volatileStorage } from './storage.js';
+import {
+  type FileStorage,
+  type RaftStorage,
+  type SavedReplica,
+  volatileStorage,
+} from './storage.js';
 
 export interface StrongServiceDeps
   extends Omit<RaftGroupsDeps, 'storage' | 'memoryBytes' | 'forwarder' | 'leases'> {
@@ -24,6 +30,10 @@ export interface StrongServiceDeps
   readonly config: Config;
   /** From `openRaftStorage`. */
   readonly storage: FileStorage | undefined;
+  /** In place of `storage`, on a node that may yet begin to use its state folder. */
+  readonly deferred:
+    | (RaftStorage & Pick<FileStorage, 'close'> & { readonly isKept: boolean })
+    | undefined;
 }
 
 /**
@@ -69,12 +79,19 @@ function raftLinks(deps: StrongServiceDeps, credentials: PeerCredentials) {
 }
 
 /** A node on a random port has no predecessor: earlier holders know another address. */
-function leaseLedger({ config, storage, view, clock, log }: StrongServiceDeps) {
-  if (storage !== undefined || config.port === 0) return undefined;
+function leaseLedger({ config, view, clock, log }: StrongServiceDeps) {
+  if (config.dataDir !== undefined || config.port === 0) return undefined;
   const isExposed = !isLoopback(config.host);
   const peerPorts = (): number[] => (isExposed ? [] : view.peers.map(({ port }) => port));
-  const files = systemLeaseFiles(config.port);
-  return new LeaseLedger({ clock, log, files, isExposed, peerPorts });
+  const files = systemLeaseFiles(config.port, () => stateDirOf(config));
+  return new LeaseLedger({
+    clock,
+    log,
+    files,
+    isExposed,
+    peerPorts,
+    isFirstStart: !config.hasLockGrace,
+  });
 }
 
 export class StrongService {
@@ -82,17 +99,19 @@ export class StrongService {
   readonly connect: ConnectStrong;
   readonly #keyspace: StrongKeyspace;
   readonly #storage: FileStorage | undefined;
+  readonly #deferred: StrongServiceDeps['deferred'];
   readonly #links: ReturnType<typeof raftLinks> | undefined;
 
   constructor(deps: StrongServiceDeps) {
-    const { config, storage } = deps;
+    const { config, storage, deferred } = deps;
     this.#storage = storage;
+    this.#deferred = deferred;
     this.#links = deps.credentials && raftLinks(deps, deps.credentials);
     this.#keyspace = new StrongKeyspace({
       ...deps,
       forwarder: () => (deps.isSilent() ? undefined : this.#links?.forwarder),
       view: config.cluster.gossipEnabled ? deps.view : standaloneView(deps),
-      storage: storage ?? volatileStorage(),
+      storage: storage ?? deferred ?? volatileStorage(),
       leases: leaseLedger(deps),
       memoryBytes: config.strongMemoryBytes,
     });
@@ -109,13 +128,14 @@ export class StrongService {
 
   /** See `RaftGroups.handOver`. The peer connections must still be open. */
   handOver(): Promise<void> {
-    return new Promise((done) => this.groups.handOver(this.#storage === undefined, done));
+    const losesState = this.#storage === undefined && !this.#deferred?.isKept;
+    return new Promise((done) => this.groups.handOver(losesState, done));
   }
 
   async close(): Promise<void> {
     this.#keyspace.stop();
     this.#links?.stop();
-    const storage = this.#storage;
+    const storage = this.#storage ?? this.#deferred;
     if (storage !== undefined) await new Promise<void>((done) => storage.close(done));
   }
 }

@@ -57,6 +57,7 @@ export const STATUS = {
   NOT_BOOTSTRAPPED: 39,
   NOT_MASTER: 40,
   NO_MASTER: 41,
+  NOT_PERSISTENT: 42,
 } as const;
 
 export const FLAG = {

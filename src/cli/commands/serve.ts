@@ -1,4 +1,5 @@
 /** `orlop serve`: runs one node, or a local cluster with `--nodes`. */
+
 import { systemClock } from '../../base/clock.js';
 import { InputError } from '../../base/errors.js';
 import { formatSizeExactly } from '../../base/sizes.js';
@@ -6,6 +7,7 @@ import { VERSION } from '../../base/version.js';
 import { type Config, PORT_PROTOCOLS } from '../../config/config.js';
 import type { SettingName } from '../../config/settings.js';
 import { shutdownTimeoutMs } from '../../config/shutdownTimes.js';
+import { stateDirOf } from '../../config/stateFolder.js';
 import { loadCheckedConfig } from '../checkedConfig.js';
 import { type CliCommand, print, type RunningNode, type Shell, warn } from '../context.js';
 import { EXIT } from '../exitCodes.js';
@@ -51,6 +53,7 @@ const PER_NODE_SETTINGS: ReadonlySet<string> = new Set<SettingName>([
   'port',
   ...PORT_PROTOCOLS.map((name) => `${name}-port` as const),
   'data-dir',
+  'state-dir',
   'log-file',
 ]);
 
@@ -112,6 +115,15 @@ function ignoreStdoutErrors({ stdout }: Shell): void {
   stdout.on('error', () => {});
 }
 
+function stateDirIfAny(config: Config): string | undefined {
+  try {
+    return stateDirOf(config);
+  } catch {
+    // The user has no home, which the nodes report when they have something to keep.
+    return undefined;
+  }
+}
+
 /** Runs a local cluster of `--nodes` nodes, passing the other flags to each. */
 export async function serveLocalCluster(shell: Shell<SettingFlags>): Promise<void> {
   const config = loadCheckedConfig(shell);
@@ -120,7 +132,8 @@ export async function serveLocalCluster(shell: Shell<SettingFlags>): Promise<voi
     throw new InputError(`--${assigned} cannot be set for a local cluster`);
   ignoreStdoutErrors(shell);
   const { port, protocolPorts, dataDir } = config;
-  const own = { port, protocolPorts, dataDir, logFile: config.logOutputs.file?.path };
+  const stateDir = dataDir === undefined ? stateDirIfAny(config) : undefined;
+  const own = { port, protocolPorts, dataDir, stateDir, logFile: config.logOutputs.file?.path };
   const options = { ...own, nodes: Number(shell.flags.nodes), flags: sharedFlags(shell) };
   if (!(await runLocalCluster(options, shell))) shell.setExitCode(EXIT.server);
 }

@@ -9,6 +9,7 @@ import type { Logger } from '../../base/logger.js';
 import { systemRandom } from '../../base/random.js';
 import type { Runtime } from '../../base/runtime.js';
 import type { Config } from '../../config/config.js';
+import { savedStateFolder } from '../../config/stateFolder.js';
 import { encryptedDevice, systemDevice } from '../../persistence/disk/device.js';
 import { DataKeys } from '../../persistence/disk/encryption.js';
 import { failFastDevice, writeBehindDevice } from '../../persistence/disk/writeBehind.js';
@@ -75,22 +76,26 @@ function configuredBootstrap(deps: ControllerSetupDeps): Bootstrap {
   const dynamic = {
     expect,
     hasDynamicSeeds: isDynamic(discovery),
-    isDurable: config.dataDir !== undefined,
+    isDurable: savedStateFolder(config) !== undefined,
     hasRandomPort: (config.cluster.gossipPort ?? config.port) === 0,
   };
   return bootstrapFor(gossip, isAlone ? undefined : others, id, settings, dynamic);
 }
 
-function storeFor({ dataDir, dataKeys = [], onDiskFull }: Config): HardStateStore {
-  if (dataDir === undefined) return volatileStore;
+export function hardStateStoreIn(folder: string, config: Config): HardStateStore {
+  const { dataKeys = [], onDiskFull } = config;
   const device = writeBehindDevice(encryptedDevice(new DataKeys(dataKeys)));
-  return stateFile(device, dataDir, systemRandom, onDiskFull === 'continue');
+  return stateFile(device, folder, systemRandom, onDiskFull === 'continue');
 }
 
-function diskOf({ dataDir }: Config): ControllerDeps['disk'] {
-  return dataDir === undefined
-    ? undefined
-    : { device: failFastDevice(systemDevice), folder: dataDir };
+function storeFor(config: Config): HardStateStore {
+  const folder = savedStateFolder(config);
+  return folder === undefined ? volatileStore : hardStateStoreIn(folder, config);
+}
+
+function diskOf(config: Config): ControllerDeps['disk'] {
+  const folder = savedStateFolder(config);
+  return folder === undefined ? undefined : { device: failFastDevice(systemDevice), folder };
 }
 
 function logTopology(topology: Topology, self: string, log: Logger): void {
@@ -149,10 +154,12 @@ export function savedNodeName(config: Config): string | undefined {
 }
 
 /** Writes nothing. Returns undefined instead of throwing; the controller's start reports that. */
-function peekHardState({ dataDir, dataKeys = [] }: Config): HardState | undefined {
-  if (dataDir === undefined) return undefined;
+function peekHardState(config: Config): HardState | undefined {
+  const { dataKeys = [] } = config;
+  const folder = savedStateFolder(config);
+  if (folder === undefined) return undefined;
   try {
-    return decodeHardState(readStateFile(encryptedDevice(new DataKeys(dataKeys)), dataDir));
+    return decodeHardState(readStateFile(encryptedDevice(new DataKeys(dataKeys)), folder));
   } catch {
     return undefined;
   }

@@ -17,6 +17,8 @@ export const RPC_TOPICS = {
   expiries: 9,
   durable: 10,
   links: 11,
+  /** No requests, only application state: a member has begun to use its state folder. */
+  stateFolder: 12,
 } as const;
 
 /** Maximum request or response body, in bytes. */

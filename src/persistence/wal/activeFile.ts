@@ -19,6 +19,8 @@ const TERMS = [
   'descriptor',
   /** The mask of durable databases that the manifest has. */
   'durableDatabases',
+  /** The mask of the databases whose keys the log leaves out. It is set once, before any write. */
+  'skippedDatabases',
   /** The `changeSequence` and the `commitSequence` of the last cut that the file has. */
   'changes',
   'commits',

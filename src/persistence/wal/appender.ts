@@ -107,7 +107,7 @@ export class Appender {
     if (this.#commit.needsBatch) file.beginBatch();
     for (const feed of this.#feeds) {
       if (feed.position === feed.marked) continue;
-      while (copySpan(feed, file)) walState.add('bytes', feed.spanBytes);
+      while (copySpan(feed, file, walState.activeFile)) walState.add('bytes', feed.spanBytes);
       feed.release();
     }
     this.#commit.end(file);

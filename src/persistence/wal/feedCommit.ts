@@ -1,8 +1,10 @@
 /** The steps of a commit that are the same on the log thread and on a thread that serves. */
+import { databaseOf, isInMask } from '../../base/databases.js';
 import { commitSequence, takeCut } from '../../store/consistentCut.js';
 import type { FeedReader } from '../../store/feedReader.js';
 import { copyShared } from '../../store/sharedMemoryCopy.js';
 import type { LogFile } from '../format/logFile.js';
+import { RecordCursor } from '../format/record.js';
 import type { ActiveFile } from './activeFile.js';
 import { PositionLog } from './positionLog.js';
 import type { PositionTable } from './positionTable.js';
@@ -65,12 +67,30 @@ export class FeedCommit {
   }
 }
 
+const cursor = new RecordCursor();
+
+/** Removes the keys of a mask of databases from some records, in place. Returns the length left. */
+export function dropDatabases(mask: number, bytes: Uint8Array, at = 0, end = bytes.length): number {
+  if (mask === 0) return end - at;
+  let to = at;
+  for (cursor.reset(bytes, at, end); cursor.next(); ) {
+    const database = databaseOf(bytes, cursor.keyAt, cursor.valueAt);
+    if (cursor.kind !== 'clear' && isInMask(mask, database)) continue;
+    bytes.copyWithin(to, cursor.at, cursor.at + cursor.size);
+    to += cursor.size;
+  }
+  if (cursor.problem !== undefined)
+    throw new Error(`invalid record in the change feed: ${cursor.problem}`);
+  return to - at;
+}
+
 /** Copies the next marked records of a feed into the file's buffer. False if none are left. */
-export function copySpan(feed: FeedReader, file: LogFile): boolean {
+export function copySpan(feed: FeedReader, file: LogFile, active: ActiveFile): boolean {
   if (!feed.nextSpan(file.blockFreeBytes)) return false;
   const { spanAt, spanBytes } = feed;
   const at = file.reserve(spanBytes);
   copyShared(file.bytes, at, feed.memory, spanAt, spanAt + spanBytes);
-  file.appendReserved(spanBytes);
+  const skipped = active.get('skippedDatabases');
+  file.appendReserved(dropDatabases(skipped, file.bytes, at, at + spanBytes));
   return true;
 }

@@ -41,7 +41,7 @@ import type { Locator } from '../tier/locator.js';
 import { continuesAfter, markAbandoned } from './abandonedLog.js';
 import { SLOW_WRITE_MS } from './appender.js';
 import { reserveBytes } from './diskReserve.js';
-import { copySpan, FeedCommit } from './feedCommit.js';
+import { copySpan, dropDatabases, FeedCommit } from './feedCommit.js';
 import { applyManifestEdit, type InstallResult, type ManifestEdit } from './manifestEdit.js';
 import type { PositionTable } from './positionTable.js';
 import { RotationOverlap } from './rotationOverlap.js';
@@ -329,7 +329,7 @@ export class WalWriter {
   /** Copies a feed's records up to its mark into the file, releasing feed space as it goes. */
   #drain(feed: FeedReader): number {
     let drainedBytes = 0;
-    while (copySpan(feed, this.#file)) {
+    while (copySpan(feed, this.#file, this.#deps.walState.activeFile)) {
       const { spanAt, spanBytes, memory } = feed;
       drainedBytes += spanBytes;
       this.#overlap?.examine(memory, spanAt, spanBytes);
@@ -405,7 +405,9 @@ export class WalWriter {
     this.#finishedBytes += previous.length;
     this.#finishedRecords += previous.footer.records;
     this.#file.share(this.#deps.walState.activeFile.file);
-    for (const record of this.#overlap?.records ?? []) this.#file.add(record);
+    const skipped = this.#deps.walState.activeFile.get('skippedDatabases');
+    for (const record of this.#overlap?.records ?? [])
+      if (dropDatabases(skipped, record) > 0) this.#file.add(record);
     this.#rotating = this.#isSyncedForRotation = false;
     this.#markDurable();
     previous.close();

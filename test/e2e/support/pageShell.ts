@@ -28,6 +28,7 @@ function readerEnvironment(folder: string): Record<string, string> {
     npm_config_offline: 'true',
     npm_config_audit: 'false',
     npm_config_update_notifier: 'false',
+    XDG_STATE_HOME: join(folder, 'state'),
     ORLOP_THREADS: THREADS,
     NO_COLOR: '1',
   };

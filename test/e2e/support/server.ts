@@ -52,6 +52,8 @@ const NODE_FLAGS = process.versions.node.startsWith(`${OPTIMIZING_LATER}.`)
   : [];
 /** A clone has uWebSockets.js, but the npm package does not, and tests run what users install. */
 const AS_PACKAGE = { ORLOP_LISTENER: 'portable' };
+/** Tests reuse ports, and restart a node without a data directory so that it loses everything. */
+const WITHOUT_PREDECESSOR = { ORLOP_KEEP_STATE: 'false', ORLOP_LOCK_GRACE: 'false' };
 /** The running nodes, each with its output so far. */
 const running = new Map<ChildProcess, () => string>();
 process.on('exit', () => {
@@ -200,7 +202,7 @@ export async function startServer(options: ServerOptions = {}): Promise<TestServ
   ];
   const env = {
     ...plainEnvironment(),
-    ...(options.main === undefined && AS_PACKAGE),
+    ...(options.main === undefined && { ...AS_PACKAGE, ...WITHOUT_PREDECESSOR }),
     ...environment,
   };
   const command = [node, ...NODE_FLAGS, options.main ?? MAIN, 'serve', ...defaults, ...flags];

@@ -18,7 +18,12 @@ beforeEach(() => {
 });
 
 /** A process that founds its shard a second after the last one. */
-function start({ port = 7700, isExposed = false, peers = [] as number[] } = {}) {
+function start({
+  port = 7700,
+  isExposed = false,
+  isFirstStart = true,
+  peers = [] as number[],
+} = {}) {
   nowMs += 1_000;
   const generation = nowMs;
   const ledger = new LeaseLedger({
@@ -26,6 +31,7 @@ function start({ port = 7700, isExposed = false, peers = [] as number[] } = {}) 
     log: SILENT_LOG,
     files: systemLeaseFiles(port, () => folder),
     isExposed,
+    isFirstStart,
     peerPorts: () => peers,
   });
   return {
@@ -117,4 +123,29 @@ it.each(['is exposed', 'cannot use its file'])('has a grace period if it %s', (r
   expect(withholds('any')).toBe(true);
   nowMs++;
   expect(withholds('any')).toBe(false);
+});
+
+it('has a grace period if it finds no file, which a restart neither ends nor repeats', () => {
+  const first = start({ isFirstStart: false });
+  expect(first.withholds('any')).toBe(true);
+  const second = start();
+  nowMs = first.generation + LOCK_GRACE_MS - 1;
+  expect(second.withholds('any')).toBe(true);
+  nowMs++;
+  expect(second.withholds('any')).toBe(false);
+  expect(start({ isFirstStart: false }).withholds('any')).toBe(false);
+});
+
+it('needs no file for a shard that is older than the grace period', () => {
+  const { ledger, generation } = start({ isFirstStart: false });
+  expect(ledger.mayBeHeld('any', generation - LOCK_GRACE_MS)).toBe(false);
+});
+
+it('can record leases again once its file can be written', () => {
+  const obstacle = join(folder, 'leases-7700');
+  mkdirSync(obstacle, { recursive: true });
+  const { ledger } = start();
+  expect(ledger.canRecord()).toBe(false);
+  rmSync(obstacle, { recursive: true });
+  expect(ledger.canRecord()).toBe(true);
 });

@@ -59,7 +59,7 @@
 {{- $problems = append $problems "backups need an administrator: set backup.tokenSecret.name or secrets.authToken.name" }}
 {{- end }}
 
-{{- $managed := "^(name|host|replicas|quota|data-dir|allow-plaintext|discovery|bootstrap-expect|(.+-)?port|(advertise|join|tls|kubernetes)(-.+)?|(auth-token|cluster-key|data-key|remote-key|users)-file)$" }}
+{{- $managed := "^(name|host|replicas|quota|data-dir|keep-state|allow-plaintext|discovery|bootstrap-expect|(.+-)?port|(advertise|join|tls|kubernetes)(-.+)?|(auth-token|cluster-key|data-key|remote-key|users)-file)$" }}
 {{- range $name, $_ := .config }}
 {{- if not (regexMatch "^[a-z][-a-z0-9]*$" $name) }}
 {{- $problems = append $problems (printf "config.%s is not a setting: names are in lower case with hyphens, such as max-value" $name) }}

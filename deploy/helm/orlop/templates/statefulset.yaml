@@ -78,6 +78,8 @@ spec:
             {{- end }}
             {{- if .Values.persistence.enabled }}
             - --data-dir=/var/lib/orlop
+            {{- else }}
+            - --keep-state=false
             {{- end }}
             {{- if .Values.secrets.dataKey.name }}
             - --data-key-file=/etc/orlop/secrets/data-key
