@@ -66,13 +66,13 @@ it('a lone survivor reports that it is incomplete until it is recovered', async 
   await expect.poll(shardsOf).toMatchObject(Array(8).fill(shard));
 });
 
-it('of two nodes, one that crashed and lost its state is readmitted after a recovery', async () => {
+it('a holder of the casting vote that has lost its state is readmitted after a recovery', async () => {
   const cluster = await TestCluster.start([], 2);
-  await cluster.at(1).stop('SIGKILL');
-  await cluster.launch(1);
+  await cluster.at(0).stop('SIGKILL');
+  await cluster.launch(0);
   const recover = async () =>
-    (await orlop(['cluster', 'recover', 'b', '--url', cluster.at(0).url])).code;
+    (await orlop(['cluster', 'recover', 'a', '--url', cluster.at(1).url])).code;
   await expect.poll(recover).toBe(0);
-  await expect.poll(() => cluster.isReady(1)).toBe(true);
-  expect(await cluster.get(1, 'settled 0')).toBe('1');
+  await expect.poll(() => cluster.isReady(0)).toBe(true);
+  expect(await cluster.get(0, 'settled 0')).toBe('1');
 });

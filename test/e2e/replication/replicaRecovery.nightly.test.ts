@@ -218,13 +218,14 @@ describe('a node that restarts empty after a crash', () => {
 
   it('does not block read-modify-writes when no majority can readmit it', async () => {
     const cluster = await TestCluster.start(['--replicas', '2'], 2);
-    await cluster.at(1).stop('SIGKILL');
-    await cluster.launch(1);
-    await waitForView(cluster.at(0), 'a alive, b alive');
-    const client = connect(cluster.at(0).url, { timeoutMs: 20_000 });
+    // The first node has the casting vote.
+    await cluster.at(0).stop('SIGKILL');
+    await cluster.launch(0);
+    await waitForView(cluster.at(1), 'a alive, b alive');
+    const client = connect(cluster.at(1).url, { timeoutMs: 20_000 });
     const counters = Array.from({ length: 20 }, (_, n) => client.incr(`counter ${n}`));
     expect(await Promise.all(counters)).toEqual(counters.map(() => 1));
     await client.close();
-    expect(await localIncrements(cluster, 0)).toBe(20);
+    expect(await localIncrements(cluster, 1)).toBe(20);
   });
 });
