@@ -83,7 +83,8 @@ describe('nodes whose join list is one shared DNS name', () => {
     const orlop = sim.hosts.map(({ address }) => address);
     sim.start(0, (at) => (at < 2 ? { join } : { join: [] }));
     sim.world.run(20_000);
-    sim.hosts[1]?.crash(false);
+    // The first node has the casting vote.
+    sim.hosts[0]?.crash(false);
     sim.hosts[2]?.crash(true);
     const late = startMetadataNode(sim.hosts[2] as never, { join: [NAME], names: { orlop } });
     sim.world.run(20_000);

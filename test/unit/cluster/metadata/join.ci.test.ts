@@ -34,7 +34,7 @@ test('a new node at the address of a dead member can be added', async () => {
   }
 });
 
-/** A cluster of two nodes, and two one-node clusters. */
+/** A cluster of two nodes, of which the second has the casting vote, and two one-node clusters. */
 async function setUp(seed: number) {
   const world = new World(seed);
   const hosts = [1, 2, 3, 4].map(() => world.addHost()) as [Host, Host, Host, Host];
@@ -45,8 +45,8 @@ async function setUp(seed: number) {
     MetadataNode,
   ];
   world.run(3_000);
-  expect(await addNode(world, nodes[0], hosts[1])).toBe('');
-  expect(clusterSeenBy(nodes[1])).toMatch(/ n1 n2$/);
+  expect(await addNode(world, nodes[1], hosts[0])).toBe('');
+  expect(clusterSeenBy(nodes[0])).toMatch(/ n1 n2$/);
   return { world, hosts, nodes };
 }
 
