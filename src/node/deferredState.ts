@@ -18,7 +18,8 @@ import type { HardStateStore } from '../cluster/metadata/metadataService.js';
 import type { Config } from '../config/config.js';
 import { STATE_ADVICE, stateFolderOf } from '../config/stateFolder.js';
 import { systemDevice } from '../persistence/disk/device.js';
-import { type FolderLock, lockFolder } from '../persistence/disk/lock.js';
+import type { FolderLock } from '../persistence/disk/lock.js';
+import { openFolder } from '../persistence/recovery/open.js';
 import { openRaftStorage } from '../strong/openRaftStorage.js';
 import type { StateUpdate } from '../strong/raft/types.js';
 import { storesKey } from '../strong/stateMachine.js';
@@ -89,10 +90,10 @@ export class DeferredState implements RaftStorage {
   }
 
   #open(): string {
-    const { config, log, timers } = this.#deps;
+    const { config, log, timers, random } = this.#deps;
     const folder = stateFolderOf(config);
-    systemDevice.makeFolder(folder);
-    this.#lock = lockFolder(folder);
+    // With an empty log, the folder can later take a durable database, or become a data directory.
+    this.#lock = openFolder({ device: systemDevice, random }, folder).lock;
     const file = openRaftStorage(folder, config, this.#deps, log);
     if (file.recovered.size > 0) throw new Error(`another node has used ${folder} meanwhile`);
     this.#raftFile = file;
