@@ -72,7 +72,7 @@ function redisPort(port: number, tls: TlsFiles | undefined): string[] {
   return ['--port', '0', '--tls-port', String(port), '--tls-auth-clients', 'no', ...files];
 }
 
-/** A round must find no state of an earlier one. Builds before 0.3.0 keep none, and lack the flags. */
+/** A round must find no state of an earlier one. Builds before 0.3.0 lack these flags. */
 const inMemoryFlags = memoize((main): string[] => {
   const help = execFileSync(process.execPath, [main, 'serve', '--help'], { encoding: 'utf8' });
   return help.includes('--keep-state') ? ['--keep-state', 'false', '--lock-grace', 'false'] : [];

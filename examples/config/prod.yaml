@@ -93,6 +93,13 @@ max-value: 16mb
 # With a data directory, every write is appended to a data log and replayed at startup.
 # data-dir: /var/lib/orlop
 
+# Without one, strong keys, locks and durable databases are kept here, or refused if that fails.
+# state-dir: ~/.local/state/orlop
+# false keeps strong keys and durable databases only in memory.
+# keep-state: true
+# false lets a node on loopback grant locks at once, although it finds no record of earlier ones.
+# lock-grace: true
+
 # always: writes are on disk before they are acknowledged. everysec: a power failure loses about one
 # second at most. never: the operating system decides when to flush.
 fsync: everysec

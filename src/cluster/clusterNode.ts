@@ -74,7 +74,7 @@ export interface ClusterNode {
   readonly gossipPort: number;
   /** Hands this node's keys to their next masters, within `timeoutMs`. Call it before `leave`. */
   stepDown(timeoutMs: number, done: () => void): void;
-  /** Resigns if the node's state ends with its process, and announces the shutdown. Call `close` next. */
+  /** Resigns if the node has saved no state, and announces the shutdown. Call `close` next. */
   leave(done: () => void): void;
   /** Closes the links to the peers, and ends replication, repair and the hand-over. */
   stopData(): void;

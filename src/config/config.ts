@@ -336,7 +336,7 @@ export interface Config {
   readonly keepsState: boolean;
   /** Whether the lack of a record of leases means that they have been lost. */
   readonly hasLockGrace: boolean;
-  /** Set by a starting node that uses its state folder. Only the databases in the mask are logged. */
+  /** Set by a starting node that uses its state folder. The mask says what its log takes. */
   readonly stateFolder?: { readonly path: string; readonly loggedDatabases: number };
   readonly fsync: FsyncPolicy;
   readonly onDiskFull: DiskFullPolicy;

@@ -143,14 +143,18 @@ const data = {
     help: 'directory of the data log; without it, the cache is not persisted',
   }),
   'state-dir': setting(pathField, 'directory', {
-    help: 'without data-dir: keeps strong keys, locks and durable databases; by default ~/.local/state/orlop',
+    help:
+      'where strong keys, locks and durable databases are kept without data-dir; ' +
+      'by default ~/.local/state/orlop',
   }),
   'keep-state': setting(booleanField(), 'boolean', {
-    help: 'false lets strong keys and durable databases end with the process; by default true, unless port is 0',
+    help:
+      'false keeps strong keys and durable databases only in memory, without data-dir; ' +
+      'by default true, unless port is 0',
   }),
   'lock-grace': setting(booleanField(), 'boolean', {
     defaultValue: true,
-    help: 'false lets a node on loopback grant locks at once although state-dir has no record of them',
+    help: 'false lets a node on loopback grant locks at once, although it has no record of them',
   }),
   fsync: setting(choiceField(FSYNC_POLICIES), 'when', {
     defaultValue: 'everysec',

@@ -495,7 +495,7 @@ class RunningNode implements Node {
     return this.#config.stateFolder !== undefined || this.#deferredState?.isKept === true;
   }
 
-  /** The members that have no strong key must save their votes too, or a restart ends a majority. */
+  /** Members without a strong key must save their votes too, or a restart ends a majority. */
   #announceStateFolder(): void {
     if (!this.#hasStateFolder) return;
     this.#cluster?.gossip.publishState(RPC_TOPICS.stateFolder, 1, new Uint8Array(0));

@@ -325,6 +325,11 @@ export class NotBootstrappedError extends StatusError {
   override readonly name = 'NotBootstrappedError';
 }
 
+/** `NOT_PERSISTENT`: the node has nowhere to keep a strong key or a long lock over a restart. */
+export class NotPersistentError extends StatusError {
+  override readonly name = 'NotPersistentError';
+}
+
 /** Statuses after which the request may or may not have been applied. */
 const UNKNOWN_OUTCOMES: readonly StatusName[] = [
   'INTERNAL',
@@ -363,6 +368,7 @@ const ERROR_CLASSES: Partial<Record<StatusName, typeof StatusError>> = {
   RATE_LIMITED: RateLimitedError,
   CROSS_SLOT: CrossSlotError,
   NOT_BOOTSTRAPPED: NotBootstrappedError,
+  NOT_PERSISTENT: NotPersistentError,
 };
 
 /** Creates the error for a status. An unknown status yields a `StatusError`, outcome `unknown`. */

@@ -799,7 +799,7 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
   'proposal-by-index': {
     scenario: 'strong-cases',
     file: 'src/strong/replica.js',
-    find: 'proposal.term === term &&',
+    find: 'proposal.term !== term ||',
     replace: '',
     description: 'a proposal is matched by its index alone',
   },

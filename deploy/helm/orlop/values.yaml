@@ -66,7 +66,8 @@ resources:
     memory: 1Gi
 
 persistence:
-  # Without volumes, the data lasts as long as one copy of it runs, and a lock's ttl is at most 15 s.
+  # Without volumes, the data lasts as long as one copy of it runs, and a lock's ttl is at most
+  # 15 s.
   enabled: true
   # At least three times config.memory, plus 1.2 times config.tier, plus four data log files.
   size: 8Gi

@@ -462,7 +462,7 @@ export class MasterLease {
     return 'granted';
   }
 
-  /** Requests can overtake each other, and a late one must lower neither the end nor the version. */
+  /** Requests can overtake each other, and a late one must not lower the end or the version. */
   #recordGrant(id: string, grant: Grant): void {
     const known = this.#grants.get(id) ?? grant;
     const end = {

@@ -97,6 +97,11 @@ function withJsonBody(
 /** May throw `StatusError`. */
 type ParseQuery<Args> = (query: string, principal: Principal) => Args;
 
+async function metricsReply({ handleAdmin }: RouteDeps, query: string): Promise<Reply> {
+  const { contentType, body } = await handleAdmin('getMetrics', { scope: parseScope(query) });
+  return { status: 200, headers: [['content-type', contentType]], body };
+}
+
 export function adminRoutes(deps: RouteDeps) {
   const { handleAdmin, pipeline } = deps;
   const handler =
@@ -144,10 +149,7 @@ export function adminRoutes(deps: RouteDeps) {
     unshard: post('unshard'),
     shard: post('shard'),
     splitRange: post('splitRange'),
-    getMetrics: handler(async ({ exchange: { query } }) => {
-      const { contentType, body } = await handleAdmin('getMetrics', { scope: parseScope(query) });
-      return { status: 200, headers: [['content-type', contentType]], body };
-    }),
+    getMetrics: handler(({ exchange }) => metricsReply(deps, exchange.query)),
     getStats: get('getStats', (query) => ({ scope: parseScope(query) })),
     scanKeys: get('scanKeys', parseKeyList),
     countKeys: get('countKeys', parsePrefixRequest),

@@ -66,7 +66,7 @@ it('a lone survivor reports that it is incomplete until it is recovered', async 
   await expect.poll(shardsOf).toMatchObject(Array(8).fill(shard));
 });
 
-it('a holder of the casting vote that has lost its state is readmitted after a recovery', async () => {
+it('a holder of the casting vote without its state is readmitted after a recovery', async () => {
   const cluster = await TestCluster.start([], 2);
   await cluster.at(0).stop('SIGKILL');
   await cluster.launch(0);

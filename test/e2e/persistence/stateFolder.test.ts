@@ -105,7 +105,7 @@ it('a node with nowhere to keep them refuses them, and long locks', async () => 
   expect(await client.incr('visits')).toBe(1);
 });
 
-it('a node on loopback without a record of its locks withholds them, unless told not to', async () => {
+it('a node on loopback without a record of its locks withholds them by default', async () => {
   const port = await ownPort();
   const node = await start(tempDir(), port);
   const attempt = clientOf(node).lock('job', { wait: 0 });
