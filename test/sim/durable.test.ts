@@ -284,6 +284,8 @@ it('catches an owner up while a large list is edited', async () => {
   await cluster.stop(replica, 'SIGKILL');
   await cluster.sleep(DEMOTION_MS);
   for (let n = 0; n < 6; n++) await fixture.set(master, `large ${n}`, 'v'.repeat(300_000));
+  // Over a fast link, the copy could begin and end between two edits.
+  cluster.extraDelayMs = cluster.stepMs;
   await cluster.start(replica);
   const problems = new Set<unknown>();
   let count = 0;

@@ -1,12 +1,13 @@
 /**
- * A data directory with the production log writer and recovery, on a device in memory. A kill keeps
- * what the writer has given to the device, and loses what is still in the feeds. A power failure
+ * A data directory with the production log writer, appenders and recovery, on a device in memory. A
+ * kill keeps what the device has been given, and loses what is still in the feeds. A power failure
  * also loses what is not synced, and changes the boot id.
  */
 import { ignore } from '../../src/base/ignore.js';
 import { type StampStore, stampFile } from '../../src/cluster/durable/stampFile.js';
 import type { Config } from '../../src/config/config.js';
 import { Compactor } from '../../src/persistence/compaction/compactor.js';
+import type { DeviceFile } from '../../src/persistence/disk/device.js';
 import { logPath } from '../../src/persistence/disk/fileNames.js';
 import { readManifest } from '../../src/persistence/format/manifest.js';
 import { loadFiles } from '../../src/persistence/recovery/load.js';
@@ -22,6 +23,7 @@ import type { LogLink } from '../../src/pipeline/executor.js';
 import { Store } from '../../src/store/store.js';
 import { MemoryDevice } from '../faults/crash/memoryDevice.js';
 import { SILENT_LOG } from '../support/silentLog.js';
+import { errorOf } from '../unit/persistence/support/faultyDevice.js';
 import { inlineJobs, inlineWalControl } from '../unit/persistence/support/inlineCompactor.js';
 import { Volume } from './fullNode.js';
 import type { Host } from './host.js';
@@ -32,6 +34,8 @@ const FILE_BYTES = 64 * 1024;
 const POLL_MS = 50;
 /** The log thread is late by up to this time, and so often slower than the network. */
 const WAKE_MAX_MS = 10;
+/** A process gets one of these as its `declineRate`. */
+const DECLINE_RATES = [0.2, 0.9, 1];
 /** A thread that waits for memory retries at once, so virtual time would stand still. */
 const RETRIES = { count: 100, takeMs: 1 };
 
@@ -82,14 +86,25 @@ async function recoverOn(host: Host, machine: Machine, config: Config, threads: 
 /** Serves one process. */
 export class LoggedVolume extends Volume {
   override readonly acksBeforeSync = true;
-  override readonly log: LogLink = { walState: WalState.create(), secrets: [] };
+  override readonly log: LogLink = {
+    walState: WalState.create(),
+    secrets: [],
+    fileOf: (descriptor) => this.#appendersFile(descriptor),
+  };
   override readonly stamps: StampStore;
+  /** The share of its commits after which the log thread admits no appender, as during a sync. */
+  declineRate: number;
+  /** The share of the appenders' writes that lack space. */
+  failureRate = 0;
+  /** Counts the writes of the appenders, those that have failed, and the log thread's commits. */
+  readonly writes = { appended: 0, failed: 0, committed: 0 };
   readonly #host: Host;
   #machine: Machine;
   #restored: Directory | undefined;
   readonly #writer: WalWriter;
   readonly #waiters: (() => void)[] = [];
   #isWoken = false;
+  #hasAppended = false;
   #wakes = { atMs: 0, count: 0 };
 
   /** Recovers what the `previous` process of the host has left. */
@@ -118,19 +133,37 @@ export class LoggedVolume extends Volume {
     const ofStore = { positions, durableDatabases: () => store.durableDatabases };
     this.#writer = new WalWriter({ ...files, ...deps, ...ofStore }, opened.manifest);
     this.stamps = stampFile(device, DATA_DIR);
+    this.declineRate = DECLINE_RATES[random.below(DECLINE_RATES.length)] as number;
     store.publish(true);
     walState.wake = () => this.#wake();
+    const unlock = walState.unlock.bind(walState);
+    walState.unlock = () => {
+      unlock();
+      for (const waiter of this.#waiters.splice(0)) timers.soon(waiter);
+    };
     walState.onProgress = (progress, callback) => {
       if (progress === walState.progress) this.#waiters.push(callback);
       else timers.soon(callback);
     };
     timers.every(POLL_MS, () => {
-      if (this.#writer.publishedBytes() > 0) this.#wake();
+      if (this.#hasAppended || this.#writer.publishedBytes() > 0) this.#wake();
     });
   }
 
   get device(): MemoryDevice {
     return this.#machine.device;
+  }
+
+  #appendersFile(descriptor: number): DeviceFile {
+    const file = this.device.fileOf(descriptor);
+    const write: DeviceFile['write'] = (...args) => {
+      const fails = this.failureRate > 0 && this.#host.random.fraction() < this.failureRate;
+      this.writes[fails ? 'failed' : 'appended']++;
+      if (fails) throw errorOf('ENOSPC', 'write');
+      this.#hasAppended = true;
+      return file.write(...args);
+    };
+    return Object.assign(Object.create(file), { write });
   }
 
   #wake(): void {
@@ -141,11 +174,11 @@ export class LoggedVolume extends Volume {
     this.#isWoken = true;
     const { timers, random } = this.#host;
     timers.after(WAKE_MAX_MS * random.fraction() ** 2, () => {
-      this.#isWoken = false;
-      this.#writer.commit();
+      this.#isWoken = this.#hasAppended = false;
+      if (this.#writer.commit() > 0) this.writes.committed++;
+      if (random.fraction() < this.declineRate) this.log.walState.activeFile.set('limit', 0);
       if (this.#writer.failed) throw new Error('the data log has failed');
       if (this.#writer.hasUnpublishedWrites) this.#wake();
-      for (const waiter of this.#waiters.splice(0)) timers.soon(waiter);
     });
   }
 

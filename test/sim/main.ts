@@ -5,8 +5,9 @@
  *   --seed S         the first seed (default: 1, or the planted bug's starting seed)
  *   --seeds N        number of consecutive seeds (default: 1)
  *   --scenario NAME  membership, consensus, rebalance, replication, stale, combined, bootstrap,
- *                    edits, siblings, relay, handover, crash, sending, queue, damage, full, raft,
- *                    strong, strong-cases or operator (default: replication, or the planted bug's)
+ *                    edits, siblings, relay, handover, crash, sending, kills, queue, damage, full,
+ *                    raft, strong, strong-cases or operator (default: replication, or the planted
+ *                    bug's)
  *   --planted NAME   plant a known bug; `--planted list` lists them
  *   --once           skip the second run that checks determinism
  *   --json           print one line of JSON per seed

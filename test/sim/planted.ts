@@ -31,6 +31,27 @@ export function pathOf(patch: Patch): string {
 }
 
 export const PLANTED: Readonly<Record<string, Bug>> = {
+  'answer-before-log': {
+    file: 'src/server/stages.js',
+    find: '[stream, logSink]',
+    replace: '[stream]',
+    description: 'a write is answered before the log has it',
+    scenario: 'kills',
+  },
+  'answer-before-peers': {
+    file: 'src/server/stages.js',
+    find: '[stream, logSink]',
+    replace: '[logSink]',
+    description: 'a write is answered before it is sent to the other owners',
+    scenario: 'kills',
+  },
+  'append-without-write': {
+    file: 'src/persistence/wal/appender.js',
+    find: 'return isWritten;',
+    replace: 'return true;',
+    description: "a thread's failed write to the log counts as done",
+    scenario: 'kills',
+  },
   'recent-writes-ignored': {
     file: 'src/cluster/requests/delivery/recentWrites.js',
     find: 'keys?.some(isWritten) ?? true',

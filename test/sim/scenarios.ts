@@ -7,6 +7,7 @@ import { runDamage } from './damageScenario.js';
 import { runEdits } from './editsScenario.js';
 import { runFull } from './fullScenario.js';
 import { runHandover } from './handoverScenario.js';
+import { runKills } from './killsScenario.js';
 import { runLinks } from './linksScenario.js';
 import { runMembership } from './membershipScenario.js';
 import { runOperator } from './operatorScenario.js';
@@ -43,6 +44,7 @@ const SCENARIOS: Readonly<Record<string, Scenario>> = {
   handover: runHandover,
   crash: runCrash,
   sending: runSending,
+  kills: runKills,
   queue: runQueue,
   damage: runDamage,
   links: runLinks,

@@ -8,6 +8,10 @@ export interface ScheduledEvent {
   task: (() => void) | undefined;
 }
 
+/** V8 limits only its heap, so the buffers of a run that never ends could fill the machine. */
+const MAX_PROCESS_BYTES = 6 * 2 ** 30;
+const EVENTS_PER_CHECK = 2 ** 14;
+
 function isEarlier(a: ScheduledEvent, b: ScheduledEvent): boolean {
   return a.atMs < b.atMs || (a.atMs === b.atMs && a.sequence < b.sequence);
 }
@@ -30,7 +34,8 @@ export class Scheduler {
 
   /** Schedules `task` at `atMs`, or now if that time has passed. */
   at(atMs: number, task: () => void): ScheduledEvent {
-    this.#count++;
+    if (++this.#count % EVENTS_PER_CHECK === 0 && process.memoryUsage.rss() > MAX_PROCESS_BYTES)
+      throw new Error('the simulation has taken too much memory, and may never end');
     const entry: ScheduledEvent = {
       atMs: Math.max(atMs, this.#nowMs),
       sequence: this.#count,

@@ -21,6 +21,7 @@ const SEEDS: Readonly<Record<string, number>> = {
   combined: bySet({ ci: 1, nightly: 60 }),
   relay: bySet({ ci: 1, nightly: 100 }),
   handover: bySet({ ci: 3, nightly: 100 }),
+  kills: bySet({ ci: 4, nightly: 200 }),
   crash: bySet({ ci: 1, nightly: 100 }),
   sending: bySet({ ci: 12, nightly: 400 }),
   queue: bySet({ ci: 2, nightly: 500 }),

@@ -20,6 +20,7 @@ function missing(path: string): Error {
 }
 
 class MemoryFile implements DeviceFile {
+  descriptor: number | undefined;
   bytes: Uint8Array<ArrayBuffer> = new Uint8Array(0);
   onDisk: Uint8Array<ArrayBuffer> = new Uint8Array(0);
   readonly #countCall: () => void;
@@ -95,6 +96,7 @@ export class MemoryDevice implements Device {
   syncWorks = true;
   readonly #current = new Map<string, MemoryFile>();
   readonly #onDisk = new Map<string, MemoryFile>();
+  #descriptors = 0;
 
   readonly #countCall = (): void => {
     this.calls++;
@@ -165,7 +167,15 @@ export class MemoryDevice implements Device {
   create(path: string): DeviceFile {
     this.#countCall();
     const file = this.#newFile();
+    file.descriptor = this.#descriptors++;
     this.#current.set(path, file);
+    return file;
+  }
+
+  /** Like `systemFile`, for a file from `create`. */
+  fileOf(descriptor: number): DeviceFile {
+    const file = [...this.#current.values()].find((it) => it.descriptor === descriptor);
+    if (file === undefined) throw missing(`descriptor ${descriptor}`);
     return file;
   }
 
