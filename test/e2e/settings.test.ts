@@ -2,12 +2,14 @@
  * Settings at run time. Node `a` has two I/O threads, two arenas and all the data. Node `b` is a
  * standby. The tests run in order.
  */
+
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { DYNAMIC_SETTINGS } from '../../src/config/runningSettings.js';
 import type { SettingName } from '../../src/config/settings.js';
 import { type RespArgument, RespClient } from '../support/respClient.js';
 import { waitFor } from '../support/waitFor.js';
 import { orlop } from './support/cli.js';
+import { SHARDED } from './support/cluster.js';
 import {
   auditLines,
   keyOf,
@@ -36,6 +38,7 @@ const COMMON_FLAGS = [
 ];
 const FLAGS_OF_A = [
   ...['--config', writeConfig(), '--data-dir', `${folder.path}/data`, '--resp-port', '0'],
+  ...SHARDED,
   ...['--threads', '2', '--arenas', '2', '--memory', '128mb', '--max-value', '2mb'],
   ...['--firewall-file', folder.write('firewall.yaml', 'per-user: { connections: 1000 }')],
 ];
