@@ -13,18 +13,19 @@ import { withScheme } from './nodeAddress.js';
 /**
  * Calls `fail` once no node is reachable. The client would keep reconnecting, but a CLI user wants
  * an immediate error. In a cluster, losing one node affects only the requests sent to it. A node
- * that is only slow gets `timeoutMs`, because the client's first attempts are short.
+ * that is only slow gets `timeoutMs`.
  */
 function failFastListener(
   { urls, timeoutMs }: ConnectionOptions,
   fail: (error: Error) => void,
 ): (event: ClientEvent) => void {
   // An address may contain a token.
-  const nodes = urls.map((url) => parseAddress(withScheme(url)).url).join(', ');
+  const nodes = new Set(urls.map((url) => parseAddress(withScheme(url)).url));
   const giveUp = (): void =>
-    fail(new DisconnectedError(`${nodes} did not respond within ${timeoutMs} ms`));
+    fail(new DisconnectedError(`${[...nodes].join(', ')} did not respond within ${timeoutMs} ms`));
   const deadline = systemTimers.after(timeoutMs, giveUp).unref();
-  let refusalsInRow = 0;
+  /** One address may refuse several times while the attempt at another goes on. */
+  const refused = new Set<string>();
   let hasConnected = false;
   let isCluster = false;
   return (event) => {
@@ -34,10 +35,11 @@ function failFastListener(
       hasConnected = true;
       deadline.cancel();
     } else if (event.type === 'disconnected' && !isCluster) {
-      const { error } = event;
+      const { url, error } = event;
       const hasTimedOut = error instanceof DisconnectedError && error.closeCode === undefined;
-      refusalsInRow = hasTimedOut ? 0 : refusalsInRow + 1;
-      if (hasConnected || refusalsInRow >= urls.length) fail(error);
+      if (hasTimedOut) refused.delete(url);
+      else refused.add(url);
+      if (hasConnected || refused.size >= nodes.size) fail(error);
     }
   };
 }
