@@ -3,10 +3,10 @@
  * the senders of its owners, and records the round that each peer has acknowledged. While all
  * peers keep up, the threads send their own writes, and it only skips those (`sentRecords.ts`).
  *
- * Records are copied into the senders' frames, and the feed is released. They stay in the feed while
- * a peer that keeps up has a full sender; for any other peer, the sender drops its oldest frames
- * (`flowControl.ts`). Writes received from a peer are skipped, because the node that accepts a write
- * replicates it to all owners. Edits are read in the order in which they were made
+ * Records are copied into the senders' frames, and the feed is released. They stay in the feed
+ * while a peer that keeps up has a full sender; for any other peer, the sender drops its oldest
+ * frames (`flowControl.ts`). Writes received from a peer are skipped, because the node that accepts
+ * a write replicates it to all owners. Edits are read in the order in which they were made
  * (`ticketOrder.ts`).
  *
  * A round ends when everything published before its start has been read. A peer has acknowledged a
