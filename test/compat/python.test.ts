@@ -92,6 +92,25 @@ it('runs the example', async () => {
   expect(stdout).toBe("{'name': 'Ada'}\n1\nTrue None\n");
 });
 
+it('loads a key once among Python and JavaScript, with the recipe for REST', async () => {
+  const folder = packageFile('examples', 'rest');
+  const page = readFileSync(packageFile('docs', 'reference', 'rest.md'), 'utf8');
+  const recipe = /```python\n(def get_or_set.*?)```/s.exec(page)?.[1] ?? 'no recipe';
+  expect(readFileSync(`${folder}/get_or_set.py`, 'utf8')).toContain(recipe);
+  const run = async (node: number, ...args: string[]): Promise<string> => {
+    const all = [...args, cluster.at(node).httpUrl];
+    return (await promisify(execFile)(PYTHON, all, { cwd: folder, env })).stdout;
+  };
+  const program = (load: string): string =>
+    `import time, get_or_set as recipe; print(recipe.get_or_set("once/é", lambda: ${load}, "1h"))`;
+  await expect(run(0, '-c', program('1 / 0'))).rejects.toThrow('ZeroDivisionError');
+  const slow = program('time.sleep(1.2) or f"loaded at {time.time()}"');
+  const lines = await Promise.all([0, 1, 2].map((node) => run(node, '-c', slow)));
+  lines.push(`${await client.getOrSet('once/é', () => 'not loaded')}\n`);
+  expect([...new Set(lines)]).toEqual([expect.stringContaining('loaded at')]);
+  expect(await run(1, 'get_or_set.py')).toBe('Hello, Ada\n');
+});
+
 it('matches the vectors of slots and of ranges', async () => {
   const page = readFileSync(packageFile('docs', 'reference', 'vectors.md'), 'utf8');
   const slots = [...page.matchAll(/^\| `([^`]+)` \| (\d+) \|$/gm)];

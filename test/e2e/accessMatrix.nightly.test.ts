@@ -154,6 +154,10 @@ const ROUTE_NEEDS: Readonly<Record<string, string>> = {
   'GET /v1/keys': 'read',
   'GET /v1/prefixes': 'read',
   'POST /v1/counters/{key}': 'read write',
+  'POST /v1/leases/{key}': 'read write',
+  'PUT /v1/leases/{key}': 'write',
+  'PATCH /v1/leases/{key}': 'write',
+  'DELETE /v1/leases/{key}': 'write',
   'POST /v1/batch/get': 'read',
   'POST /v1/batch/set': 'write',
   'POST /v1/batch/delete': 'write',
@@ -216,6 +220,7 @@ const jsonBodies = (key: string): Record<string, object> => ({
   '/v1/strong/locks/release/{key}': { owner: 'o'.repeat(16) },
   '/v1/strong/txn': { on_success: [{ op: 'del', key }] },
   '/v1/counters/{key}': {},
+  '/v1/leases/{key}': {},
   '/v1/collections/{key}': { type: 'set', put: { value: 'member' } },
   '/v1/clear': { all: true },
   '/v1/batch/get': { items: [{ key }] },
@@ -331,7 +336,11 @@ describe.each(Object.keys(GRANTED))('the role %s', (role) => {
     const isScan = /^\/v1\/(keys|prefixes|strong\/(keys|locks))$/.test(path);
     const isKeyed = access === 'keys' || isScan;
     // The writes of all roles together leave too many siblings.
-    const allowed = [200, 204, 400, 404, ...(path.includes('siblings') ? [409] : [])];
+    const isLease = path.includes('leases');
+    const further = isLease ? [201, 412] : path.includes('siblings') ? [409] : [];
+    const allowed = [200, 204, 400, 404, ...further];
+    const lease = isLease && method !== 'POST' && { 'if-match': '"1"' };
+    const ttl = isLease ? '?ttl=1s' : '?ttl=never';
     const query = method === 'DELETE' ? '?context=' : '';
     const isStrong = path.startsWith('/v1/strong/');
     const group = path.includes('pending') ? '?group=g' : '';
@@ -341,14 +350,14 @@ describe.each(Object.keys(GRANTED))('the role %s', (role) => {
         for (const level of isKeyed && !isStrong ? HTTP_LEVELS : ['one']) {
           const plainName = path.includes('collections') ? `${key}-set` : key;
           const name = path.includes('siblings') ? `${key}-http${query}` : plainName;
-          const search = method === 'PATCH' ? '?ttl=never' : isScan ? `?prefix=${key}` : '';
+          const search = method === 'PATCH' ? ttl : isScan ? `?prefix=${key}` : '';
           const target = path.replace('{key}', name + stream).replace('{id}', 'absent') + search;
           const json = jsonBodies(key)[path];
           // No other POST is valid, so an allowed one changes nothing.
           const text = json ? JSON.stringify(json) : '1';
           const body = method === 'GET' || method === 'DELETE' ? {} : { body: text };
           const type = json && { 'content-type': 'application/json' };
-          const init = { method, headers: { 'orlop-level': level, ...type }, ...body };
+          const init = { method, headers: { 'orlop-level': level, ...type, ...lease }, ...body };
           const reply = await request(server, keyOf(role), target, init);
           const status = reply.text.includes('[{"code":"FORBIDDEN"') ? 403 : reply.status;
           const permitted = isStrong ? [200, 204, 404, 412, 503, 504] : allowed;

@@ -435,6 +435,18 @@ it('a PUT can keep the TTL, and a clear reaches all nodes', async () => {
   await expect.poll(() => statusOn(b)).toBe(404);
 });
 
+it('a lease is renewed, released or filled, and then gives the value', async () => {
+  for (const methods of [['PATCH', 'DELETE'], ['PUT']]) {
+    const { headers } = await api('POST /v1/leases/lease', {});
+    const options = { headers: { 'if-match': headers.get('etag') ?? '' } };
+    for (const method of methods) {
+      const body = method === 'PUT' ? [1] : undefined;
+      expect((await api(`${method} /v1/leases/lease`, body, options)).status).toBe(204);
+    }
+  }
+  expect((await api('POST /v1/leases/lease', { wait: true })).body).toEqual([1]);
+});
+
 it('every route responds as the document says', async () => {
   // A busy machine can cause an election, or delay a topology change.
   const succeed = (line: string, body?: unknown) =>

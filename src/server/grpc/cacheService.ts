@@ -4,16 +4,11 @@ import { badRequest } from '../../protocol/badRequest.js';
 import { StatusError } from '../../protocol/errors.js';
 import { STATUS } from '../../protocol/status.js';
 import { MAX_BATCH_OPERATIONS } from '../operations/operationSession.js';
-import {
-  isError,
-  messageOf,
-  OPCODES,
-  type Operation,
-  type OperationResult,
-} from '../operations/operations.js';
+import { OPCODES, type Operation, type OperationResult } from '../operations/operations.js';
 import { scanPage } from '../ports/adminRequests.js';
 import type { GrpcCall } from './grpcCall.js';
 import { toStatusError } from './grpcStatus.js';
+import { addLeaseMethods } from './leaseMethods.js';
 import {
   type KeyRequest,
   type Kind,
@@ -24,6 +19,7 @@ import {
 } from './operationMessages.js';
 import { PipelineStream } from './pipelineStream.js';
 import type { Reply, ServiceBuilder } from './serviceBuilder.js';
+import { runOperation } from './unaryCalls.js';
 
 interface BatchRequest {
   /** Of `BatchGet`. The other batches have `requests`. */
@@ -43,14 +39,9 @@ interface ScanRequest {
 /** Adds the five methods for a single key. */
 export function addKeyMethods(service: ServiceBuilder, isStrong: boolean): void {
   for (const [name, kind] of METHODS) {
-    service.unary<KeyRequest>(name, (request, call, reply) => {
-      const level = levelOf(request.consistency);
-      call.execute([operationOf(kind, request)], level, isStrong, (results) => {
-        const result = results[0] as OperationResult;
-        if (isError(result)) reply(new StatusError(result.status, messageOf(result)));
-        else reply(responseOf(kind, result));
-      });
-    });
+    service.unary<KeyRequest>(name, (request, call, reply) =>
+      runOperation(kind, request, isStrong, call, reply),
+    );
   }
 }
 
@@ -118,6 +109,7 @@ export function addCacheService(service: ServiceBuilder): void {
       runBatch(kind, batch, call, reply),
     );
   }
+  addLeaseMethods(service);
   service.serverStream('Scan', scan);
   const types = service.typesOf('Pipeline');
   service.duplex('Pipeline', (stream, call) => new PipelineStream(stream, call, types).start());

@@ -4,7 +4,7 @@ import { badRequest } from '../../protocol/badRequest.js';
 import { decodeLevel } from '../../protocol/consistencyLevel.js';
 import { STATUS, statusName } from '../../protocol/status.js';
 import { type TypedValue, VALUE_ENCODINGS } from '../../protocol/typedValue.js';
-import { OP_LOCK, OP_SCAN, OP_TXN, OP_UNLOCK } from '../../protocol/wire.js';
+import { OP_FILL, OP_LEASE, OP_LOCK, OP_SCAN, OP_TXN, OP_UNLOCK } from '../../protocol/wire.js';
 import {
   isError,
   messageOf,
@@ -28,6 +28,10 @@ export const METHODS: readonly (readonly [string, Kind])[] = [
 const OPCODE_BY_METHOD = new Map([
   ...METHODS.map(([name, kind]) => [name, OPCODES[kind]] as const),
   ['Scan', OP_SCAN],
+  ['AcquireLease', OP_LEASE],
+  ['FillLease', OP_FILL],
+  ['RenewLease', OP_FILL],
+  ['ReleaseLease', OP_FILL],
   ['Transact', OP_TXN],
   ['AcquireLock', OP_LOCK],
   ['RenewLock', OP_LOCK],

@@ -1,11 +1,9 @@
 /** The service `Strong`. `protocol/transaction.ts` describes the request of a transaction. */
 
-import { withoutCharge } from '../../base/workBudget.js';
 import { badRequest } from '../../protocol/badRequest.js';
 import { StatusError } from '../../protocol/errors.js';
 import { type Request, requestFrame } from '../../protocol/request.js';
-import type { ResponseReader } from '../../protocol/responseReader.js';
-import { FIRST_ERROR, STATUS } from '../../protocol/status.js';
+import { STATUS } from '../../protocol/status.js';
 import {
   MAX_STRONG_REQUEST_BYTES,
   MAX_TRANSACTION_STEPS,
@@ -28,6 +26,7 @@ import {
 } from './operationMessages.js';
 import { type Long, toLong, toNumber, toUnsigned } from './schema.js';
 import type { Reply, ServiceBuilder } from './serviceBuilder.js';
+import { submit } from './unaryCalls.js';
 
 interface Comparison {
   readonly key: Uint8Array;
@@ -81,22 +80,6 @@ function transactionFrame({ compare, on_success, on_failure }: TransactRequest):
   ]);
   if (request.value.length > MAX_STRONG_REQUEST_BYTES) throw new StatusError(STATUS.TOO_LARGE);
   return requestFrame(request);
-}
-
-/** Runs one request, and replies with its error or its translated response. */
-function submit(
-  frame: Uint8Array,
-  call: GrpcCall,
-  reply: Reply,
-  translate: (response: ResponseReader) => object,
-): void {
-  const { pipeline } = call.owner.host;
-  const respond = (response: ResponseReader): void =>
-    reply(response.status >= FIRST_ERROR ? new StatusError(response.status) : translate(response));
-  call.isRecorded = true;
-  call.onClose = withoutCharge(() =>
-    pipeline.call(call.principal, frame, respond, undefined, call.client),
-  );
 }
 
 function transact(request: TransactRequest, call: GrpcCall, reply: Reply): void {

@@ -68,7 +68,7 @@ export interface Arrival {
   readonly route: HttpRoute;
   readonly arrivalMs: number;
   principal: Principal;
-  /** It waits for a lock, so its duration is no latency. */
+  /** It waits for a lock or a lease, so its duration is no latency. */
   isWait?: boolean;
 }
 

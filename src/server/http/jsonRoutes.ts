@@ -1,6 +1,6 @@
 /**
- * The routes for keys that take a JSON body: batches, counters, collections, clear, locks and
- * transactions. A thread loads this file, and zod with it, on the first such request;
+ * The routes for keys that take a JSON body: batches, counters, leases, collections, clear, locks
+ * and transactions. A thread loads this file, and zod with it, on the first such request;
  * `keyRoutes.ts` reads the body.
  */
 
@@ -17,8 +17,10 @@ import { type BatchItem, batchResultText, operationOf } from './batchJson.js';
 import { collectionEditReply, collectionEditRequest } from './collectionEdit.js';
 import { parseBody } from './jsonBody.js';
 import type { KeyCall } from './keyCall.js';
+import { acquireLease } from './leases.js';
 import { codeReply, errorReply, jsonReply, jsonTextReply, statusReply } from './replies.js';
 import {
+  AcquireLeaseRequest,
   AcquireLockRequest,
   BatchDeleteRequest,
   BatchGetRequest,
@@ -138,6 +140,10 @@ const HANDLERS = {
   batchSet: (json) => batch(json, 'set', BatchSetRequest),
   batchDelete: (json) => batch(json, 'delete', BatchDeleteRequest),
   increment,
+  acquireLease: ({ call, body }) => {
+    const { ttl_ms: leaseMs, wait = false } = parseBody(AcquireLeaseRequest, body);
+    acquireLease(call, leaseMs, wait);
+  },
   editCollection,
   clear,
   acquireLock: (json) => lock(json, 'acquire', AcquireLockRequest),

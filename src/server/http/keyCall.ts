@@ -34,6 +34,7 @@ import {
 } from '../../protocol/wire.js';
 import { poolUserOf } from '../../security/clientPrincipal.js';
 import type { Principal } from '../../security/principal.js';
+import { awaitLease } from '../operations/leases.js';
 import { type RoutedRequest, readAuthorizedBody, refuseWrite } from './authorizedBody.js';
 import { storedValueOf } from './contentTypes.js';
 import type { HttpExchange, Reply } from './exchange.js';
@@ -189,6 +190,12 @@ export class KeyCall implements RoutedRequest {
     this.#submit(request, (response) => this.#translate(response, translate));
   }
 
+  /** Like `execute`, for a LEASE that waits while another caller holds the lease. */
+  awaitLease(request: Request, translate: Translate): void {
+    if (this.exchange.arrival !== undefined) this.exchange.arrival.isWait = true;
+    this.#submit(request, (response) => this.#translate(response, translate), true);
+  }
+
   readInSteps(read: Steps, translate: Translate): void {
     this.#submit(read.request, (response) => {
       if (read.accept(response)) this.#translate(response, translate);
@@ -196,7 +203,7 @@ export class KeyCall implements RoutedRequest {
     });
   }
 
-  #submit(request: Request, respond: (response: ResponseReader) => void): void {
+  #submit(request: Request, respond: (response: ResponseReader) => void, waits = false): void {
     const { pipeline } = this.deps;
     const { exchange, principal, database, level, tokenState } = this;
     // Set in place: a copy with further properties takes V8's slow path.
@@ -209,7 +216,9 @@ export class KeyCall implements RoutedRequest {
       const frame = writer.frame();
       pipeline.showToMonitor(this, frame);
       const toMaster = this.routesToMaster;
-      const cancel = pipeline.call(principal, frame, respond, tokenState, undefined, toMaster);
+      const cancel = waits
+        ? awaitLease(this.deps, this, frame, respond)
+        : pipeline.call(principal, frame, respond, tokenState, undefined, toMaster);
       writer.clear(KEEP_BYTES);
       exchange.onAborted(cancel);
     });

@@ -13,6 +13,7 @@ import type { RouteHandler, RouteHandlers } from './exchange.js';
 import type { JsonRouteId } from './jsonRoutes.js';
 import { bodyPoolFor, KeyCall } from './keyCall.js';
 import { getKeyMeta } from './keyMeta.js';
+import { fillLease, releaseLease, renewLease } from './leases.js';
 import { codeReply, statusReply } from './replies.js';
 import type { RouteDeps } from './routeDeps.js';
 import { getSiblings, writeSibling } from './siblings.js';
@@ -56,6 +57,10 @@ export function keyRoutes(deps: RouteDeps) {
     listPending: handler(listPending),
     editCollection: handler((call) => post(call, 'editCollection', batchLimitBytes)),
     increment: handler((call) => post(call, 'increment', optionsLimitBytes)),
+    acquireLease: handler((call) => post(call, 'acquireLease', optionsLimitBytes)),
+    fillLease: handler(fillLease),
+    renewLease: handler(renewLease),
+    releaseLease: handler(releaseLease),
     batchGet: handler((call) => post(call, 'batchGet', batchLimitBytes)),
     batchSet: handler((call) => post(call, 'batchSet', batchLimitBytes)),
     batchDelete: handler((call) => post(call, 'batchDelete', batchLimitBytes)),

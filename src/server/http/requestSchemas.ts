@@ -6,7 +6,8 @@ import { z } from 'zod';
 import { DEFAULT_LOCK_TTL_MS, MAX_LOCK_TTL_MS, MIN_LOCK_TTL_MS } from '../../protocol/lock.js';
 import { MAX_TRANSACTION_STEPS } from '../../protocol/transaction.js';
 import { VALUE_ENCODINGS } from '../../protocol/typedValue.js';
-import { MAX_TTL_MS } from '../../protocol/wire.js';
+import { MAX_LEASE_MS, MAX_TTL_MS } from '../../protocol/wire.js';
+import { DEFAULT_LEASE_MS } from '../operations/leases.js';
 import { OWNER_RULE } from '../operations/locks.js';
 import { MAX_BATCH_OPERATIONS } from '../operations/operationSession.js';
 
@@ -160,6 +161,19 @@ export const AcquireLockRequest = ReleaseLockRequest.extend({
     .boolean()
     .optional()
     .describe('Joins the queue, and waits for up to a second. After a 412, ask again at once.'),
+});
+
+export const AcquireLeaseRequest = z.strictObject({
+  ttl_ms: z
+    .int()
+    .min(1)
+    .max(MAX_LEASE_MS)
+    .optional()
+    .describe(`How long others wait for this caller. Default: ${DEFAULT_LEASE_MS}.`),
+  wait: z
+    .boolean()
+    .optional()
+    .describe('Waits for up to a second for another holder. After a 412, ask again at once.'),
 });
 
 const stepValue = {

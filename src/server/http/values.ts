@@ -33,7 +33,7 @@ import {
 
 const NOT_A_VALUE =
   'the key holds another type of item: /v1/meta/{key} names it, ' +
-  'and /v1/collections/{key} or /v1/siblings/{key} reads it, unless it is a tagged entry';
+  'and /v1/collections/{key} or /v1/siblings/{key} reads it';
 const NOT_CONVERTIBLE =
   'the value is too large to convert to JSON, or is malformed; accept application/vnd.msgpack';
 const NEEDS_GZIP = `${NOT_DECOMPRESSED}; accept gzip and the value's own content type`;
@@ -91,7 +91,7 @@ export function touchValue(call: KeyCall): void {
   call.execute(request, (response) => writeReply(response, condition.flags));
 }
 
-function metaHeaders(response: ResponseReader): [string, string][] {
+export function metaHeaders(response: ResponseReader): [string, string][] {
   const headers: [string, string][] = [];
   const version = response.version();
   if (version !== undefined) headers.push(['etag', etagOf(version)]);
@@ -106,7 +106,7 @@ function failureReply(status: number, isConditional: boolean): Reply {
 }
 
 /** Builds the reply to GET or HEAD, evaluating the conditional headers. */
-function readReply({ exchange, deps }: KeyCall, response: ResponseReader): Reply {
+export function readReply({ exchange, deps }: KeyCall, response: ResponseReader): Reply {
   const { ifMatch, ifNoneMatch } = exchange.headers;
   if (response.status === STATUS.WRONG_TYPE) return statusReply('WRONG_TYPE', NOT_A_VALUE);
   if (response.status !== STATUS.OK) return failureReply(response.status, ifMatch !== undefined);

@@ -11,6 +11,7 @@ interface Case {
   readonly key?: string;
   readonly query?: string;
   readonly body?: string | object;
+  readonly lease?: string;
 }
 
 interface Body {
@@ -50,6 +51,10 @@ export const CASES: Partial<Record<RouteId, (keys: Keys) => Case[]>> = {
   countKeys: () => [{ query: 'prefix=none' }],
   scanKeys: () => [{ query: 'prefix=none' }],
   increment: (keys) => onEach(keys, { body: {} }),
+  acquireLease: (keys) => onEach(keys, { body: {} }),
+  fillLease: (keys) => [{ key: keys.absent(), body: '1', lease: '"1"' }],
+  renewLease: (keys) => [{ key: keys.absent(), lease: '"1"' }],
+  releaseLease: (keys) => [{ key: keys.absent() }],
   batchGet: (keys) => batchOf(keys.ofEachKind()),
   batchSet: (keys) =>
     batchOf([keys.value(), keys.absent()], { value: { encoding: 'text', data: '2' } }),
@@ -69,7 +74,8 @@ export const CASES: Partial<Record<RouteId, (keys: Keys) => Case[]>> = {
   transact: (keys) => [{ body: { on_success: [{ op: 'get', key: keys.absent() }] } }],
 };
 
-async function send(turn: Turn, route: HttpRoute, { key = '', query, body }: Case): Promise<void> {
+async function send(turn: Turn, route: HttpRoute, one: Case): Promise<void> {
+  const { key = '', query, body, lease } = one;
   const isStrong = route.path.startsWith('/v1/strong/');
   const database = isStrong ? 'none' : route.id === 'clear' ? CLEARED_DATABASE : turn.database;
   const search = [query, !isStrong && `database=${database}`].filter(Boolean).join('&');
@@ -80,7 +86,11 @@ async function send(turn: Turn, route: HttpRoute, { key = '', query, body }: Cas
     `${route.path.replace('{key}', encodeURIComponent(key))}?${search}`,
     {
       method: route.method,
-      headers: { 'orlop-level': turn.level, ...(isJson && { 'content-type': 'application/json' }) },
+      headers: {
+        'orlop-level': turn.level,
+        ...(isJson && { 'content-type': 'application/json' }),
+        ...(lease && { 'if-match': lease }),
+      },
       ...(body !== undefined && { body: isJson ? JSON.stringify(body) : body }),
     },
   );

@@ -14,6 +14,10 @@ const COMMANDS: Readonly<Record<string, string>> = {
   touch: 'touch',
   increment: 'incr',
   scan: 'scan',
+  acquirelease: 'lease',
+  filllease: 'fill',
+  renewlease: 'fill',
+  releaselease: 'fill',
   transact: 'txn',
   acquirelock: 'lock',
   renewlock: 'lock',
@@ -28,17 +32,22 @@ function commandOf(operation: string): string {
 
 /** Only a read leaves the list alone. */
 const keysFor = (keys: Keys, command: string): string[] =>
-  /set|delete/.test(command) ? [keys.value(), keys.absent()] : keys.ofEachKind();
+  command === 'lease'
+    ? [keys.absent()]
+    : /set|delete/.test(command)
+      ? [keys.value(), keys.absent()]
+      : keys.ofEachKind();
 
 interface Result {
   readonly error?: { readonly status: string } | null;
   readonly found?: boolean;
   readonly applied?: boolean;
+  readonly granted?: boolean;
 }
 
 /** Which condition of a write has failed makes no difference. */
-const statusOf = ({ error, found, applied }: Result): string =>
-  error?.status ?? (found || applied ? 'OK' : 'NOT_FOUND');
+const statusOf = ({ error, found, applied, granted }: Result): string =>
+  error?.status ?? (found || applied || granted ? 'OK' : 'NOT_FOUND');
 
 function grpcFailure(error: unknown): string {
   const status = orlopStatusOf(error);

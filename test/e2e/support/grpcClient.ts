@@ -39,6 +39,9 @@ export interface Response {
   readonly cursor: string;
   readonly id: string;
   readonly get?: Response;
+  readonly item: Response | null;
+  readonly granted: boolean;
+  readonly lease: string;
   readonly increment?: Response;
   readonly status: string;
   readonly nodes: { id: string; role: string }[];

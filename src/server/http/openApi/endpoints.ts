@@ -78,6 +78,7 @@ const CACHE_PARAMETERS = [
   header('orlop-session', 'For read-your-writes: `new`, or the token of an earlier response.'),
 ];
 const IF_MATCH = header('if-match', 'A version in quotes, or `*` for any.');
+const LEASE = { ...header('if-match', 'The ETag of the lease.'), required: true };
 const IF_ABSENT = header('if-none-match', '`*`: writes only if the key is absent.');
 const TTL = 'Milliseconds, or a duration such as `10s`';
 const CONTEXT = query('context', 'The context that the siblings were read with.');
@@ -111,6 +112,7 @@ const BACKUP = ['application/octet-stream'];
 
 const MISSING: Outcome = ['The key does not exist.'];
 const CONDITION_FAILED: Outcome = ['The condition does not hold.'];
+const LEASE_LOST: Outcome = ['The key no longer has this lease.'];
 const TOO_LARGE: Outcome = ['The body is too large.'];
 const NO_SPACE: Outcome = ['There is no space for the value.'];
 const WRITTEN: Outcome = ['Written.', undefined, 'etag', 'orlop-ttl-ms'];
@@ -194,6 +196,35 @@ const KEYS = {
       ...CACHE_PARAMETERS,
     ],
     responses: { 204: WRITTEN, 404: MISSING, 412: CONDITION_FAILED },
+  },
+  acquireLease: {
+    summary: 'Get the value of a key, or the right to load it',
+    description: 'For use after a miss. Also needs `read`. A write or delete voids the lease.',
+    parameters: CACHE_PARAMETERS,
+    body: 'AcquireLeaseRequest',
+    responses: {
+      200: KEY.get.responses[200],
+      201: ['The caller holds the lease, which the ETag names.', undefined, 'etag', 'orlop-ttl-ms'],
+      406: KEY.get.responses[406],
+      412: ['Another caller holds the lease.'],
+    },
+  },
+  fillLease: {
+    summary: 'Store a value in place of a lease',
+    description: KEY.set.description,
+    parameters: [query('ttl', `${TTL}. Without it, no expiry.`), LEASE, ...CACHE_PARAMETERS],
+    body: VALUE,
+    responses: { 204: ['Written.'], 412: LEASE_LOST, 413: TOO_LARGE, 507: NO_SPACE },
+  },
+  renewLease: {
+    summary: 'Make a lease last longer',
+    parameters: [query('ttl', `${TTL}, from now on. Default: 10 s.`), LEASE, ...CACHE_PARAMETERS],
+    responses: { 204: ['Renewed.'], 412: LEASE_LOST },
+  },
+  releaseLease: {
+    summary: 'End a lease without a value',
+    parameters: [LEASE, ...CACHE_PARAMETERS],
+    responses: { 204: ['Released.'], 412: LEASE_LOST },
   },
   getKeyMeta: {
     summary: 'Describe a key without its value',

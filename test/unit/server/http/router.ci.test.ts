@@ -65,7 +65,13 @@ function createRouter() {
   ) {
     const request = { status: 0, finish: () => {} };
     const contentType = path === '/v1/commands' ? RESP_MEDIA_TYPE : 'application/json';
-    const given = { authorization, 'content-length': contentLength, 'content-type': contentType };
+    const lease = method === 'PUT' && path.includes('leases') && { 'if-match': '"1"' };
+    const given = {
+      authorization,
+      'content-length': contentLength,
+      'content-type': contentType,
+      ...lease,
+    };
     const exchange: Partial<HttpExchange> = {
       method,
       path: path.replace(/\{.*/, 'k'),
