@@ -110,6 +110,10 @@ export {
   PENDING_READ_LOCATION, PENDING_READ_VERSION, PENDING_READ_EXPIRY, PENDING_READ_LENGTH,
   PENDING_READ_KIND, PENDING_READ_BLOCKING, PENDING_READ_BASE_VERSION,
 } from "./commands/pendingReads";
+export {
+  VERDICT_VALID, VERDICT_INVALID, VERDICT_PENDING, VERDICT_NONE,
+} from "./memory/taggedValue";
+export { TURN_NOW, TURN_HELD, TURN_LATER, setHeldKeys } from "./commands/tagCheck";
 export { BODY_BYTES_MAX, LIST_HEADER_BYTES, listKeys } from "./commands/scan";
 export { RENEWAL_MIN_BYTES } from "./memory/renewal";
 export { digestsAt } from "./commands/walk";

@@ -84,6 +84,7 @@ export const RESPONSE_CURSOR: u32 = 1 << 2;
 export const RESPONSE_EXPIRY: u32 = 1 << 3;
 export const RESPONSE_HAS_VALUE: u32 = 1 << 4;
 export const RESPONSE_READ_ONLY: u32 = 1 << 5;
+export const RESPONSE_TAGGED: u32 = 1 << 6;
 
 export const ENCODING_RAW: u32 = 0;
 export const ENCODING_UTF8: u32 = 1;

@@ -5,11 +5,18 @@ import {
 } from "../base/wire";
 import { itemType, itemVersion } from "../memory/item";
 import { field, has } from "./request";
+import { validItem } from "./response";
+
+/** Whether the item is a plain value, or a tagged entry that has been found valid. */
+@inline
+export function hasPlainValue(item: u32): bool {
+  return itemType(item) == 0 || item == validItem;
+}
 
 /** Whether the write would return the value of `current`, and that is not a plain value. */
 @inline
 export function returnsWrongType(current: u32): bool {
-  return has(FLAG_RETURN_OLD) && current != 0 && itemType(current) != 0;
+  return has(FLAG_RETURN_OLD) && current != 0 && !hasPlainValue(current);
 }
 
 /** Returns STATUS_OK if the conditions hold for `current`, the key's live item or 0. */

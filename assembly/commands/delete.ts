@@ -6,7 +6,7 @@ import {
   FLAG_IF_PRESENT, FLAG_RETURN_OLD, FLAG_WITH_META, STATUS_NOT_FOUND, STATUS_OK, STATUS_WRONG_TYPE,
 } from "../base/wire";
 import { ITEM_TOMBSTONE, itemFlags, itemKeyAt, itemKeyLength, markUnlinked } from "../memory/item";
-import { TOMBSTONE_GRACE_MS, isLease } from "../memory/itemStatus";
+import { TOMBSTONE_GRACE_MS, isAlive, isLease } from "../memory/itemStatus";
 import { isStub } from "../memory/stub";
 import { noteDelete } from "../memory/tagKeys";
 import { nowMs, raiseFloor, versionAfter, versionOfInsert } from "../memory/version";
@@ -21,6 +21,7 @@ import { abortInserts } from "./insert";
 import { awaitValue } from "./pendingReads";
 import { has, keyAt, keyLength } from "./request";
 import { DEFERRED, finishWith, respondWrite } from "./response";
+import { checkTags, pendingOutcome } from "./tagCheck";
 import {
   CONFLICT, NO_MEMORY, WRITTEN, beginWrite, current, entryAt, entryWord, lookUp, nextVersion,
   present, wasStream, write,
@@ -37,6 +38,7 @@ export function remove(hash: u64): u32 {
   beginWrite();
   while (true) {
     lookUp(hash, keyAt, keyLength);
+    if (!checkTags(hash, COUNTER_DELETE_ERROR)) return pendingOutcome;
     const old = current;
     if (returnsWrongType(old)) return finishWith(COUNTER_DELETE_ERROR, STATUS_WRONG_TYPE);
     if (old != 0 && has(FLAG_RETURN_OLD) && isStub(old)) return awaitValue(old);
@@ -68,7 +70,9 @@ export function removeKey(hash: u64, keyAt: u32, keyLength: u32): u32 {
     const expiryMs = nowMs + TOMBSTONE_GRACE_MS;
     return write(hash, keyAt, keyLength, 0, 0, 0, ITEM_TOMBSTONE, removalVersion, expiryMs);
   }
-  if (current != 0 || (present != 0 && isLease(present))) return removePresent(hash);
+  // An invalidated entry is alive, but not current.
+  const isRemoved = current != 0 || (present != 0 && (isLease(present) || isAlive(present)));
+  if (isRemoved) return removePresent(hash);
   return isFeedEnabled ? publishAbsentDelete(hash, keyAt, keyLength) : WRITTEN;
 }
 

@@ -48,6 +48,7 @@ import {
 import { DEFERRED, DONE, LOCKED, respondStatus } from "./response";
 import { scan } from "./scan";
 import { set } from "./set";
+import { beginTagCheck, endTagCheck } from "./tagCheck";
 import { STUB_REQUEST_PREFIX, dropStub, locate, promote } from "./tier";
 import { touch } from "./touch";
 import { current, lookUp } from "./write";
@@ -139,7 +140,9 @@ export function dispatch(op: u32, hash: u64, permissions: u32, arrivalMs: u32): 
   if (status != STATUS_OK) return reject(op, status);
   if (!awaitCommits(op, hash)) return LOCKED;
   setSeesRetained((hasExpiryHorizon() || withheldVersion != 0) && isForCopy(op));
+  beginTagCheck(arrivalMs);
   const outcome = mayMiss(op) ? runOrRemove(op, hash, permissions) : run(op, hash, permissions);
+  endTagCheck();
   setSeesRetained(false);
   endKeyWrite();
   if (isSampled(hash) && outcome == DONE) sampleResult(op, hash);

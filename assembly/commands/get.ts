@@ -4,9 +4,9 @@ import { databaseOf } from "../base/database";
 import { H_LOCAL_CLEAR_VERSION } from "../base/layout";
 import {
   FIELD_BYTES, FLAG_CURSOR, FLAG_FINGERPRINT, FLAG_INSPECT, FLAG_NO_VALUE, FLAG_OFFER, FLAG_PEEK,
-  FLAG_USAGE, FLAG_VERSION, FLAG_WITH_AGE, FLAG_WITH_META, RESPONSE_CURSOR, RESPONSE_VERSION,
-  STATUS_BEHIND, STATUS_BUSY, STATUS_EXISTS, STATUS_NOT_FOUND, STATUS_OK, STATUS_VERSION_MISMATCH,
-  STATUS_WRONG_TYPE, TYPE_MASK, TYPE_SIBLINGS, TYPE_TAGGED,
+  FLAG_USAGE, FLAG_VERSION, FLAG_WITH_AGE, FLAG_WITH_EXPIRY, FLAG_WITH_META, RESPONSE_CURSOR,
+  RESPONSE_VERSION, STATUS_BEHIND, STATUS_BUSY, STATUS_EXISTS, STATUS_NOT_FOUND, STATUS_OK,
+  STATUS_VERSION_MISMATCH, STATUS_WRONG_TYPE, TYPE_MASK, TYPE_SIBLINGS, TYPE_TAGGED,
 } from "../base/wire";
 import { valueFingerprint } from "../memory/fingerprint";
 import { isRenewed, itemBaseVersion, itemType, itemVersion } from "../memory/item";
@@ -15,6 +15,7 @@ import {
 } from "../memory/itemStatus";
 import { sampleRead, turnHitIntoMiss } from "../memory/keySample";
 import { awaitsDisk, isStub } from "../memory/stub";
+import { VERDICT_INVALID, VERDICT_PENDING, VERDICT_VALID } from "../memory/taggedValue";
 import { intactMs, isTagKey } from "../memory/tagKeys";
 import { headBaseVersion, isTree } from "../memory/treeNode";
 import { clearVersionOf } from "../memory/version";
@@ -30,6 +31,7 @@ import {
   DONE, finishWith, respond, respondMeta, respondRenewal, respondStatus, respondValue,
   respondWithCursor,
 } from "./response";
+import { judge, pendingOutcome } from "./tagCheck";
 
 /**
  * Responds with a key's value. Writes only the policy state. A PEEK is not counted in the
@@ -44,7 +46,13 @@ export function get(hash: u64): u32 {
     return isRenewed(item) ? respondRenewal(item) : respondMeta(STATUS_OK, item);
   }
   if (!isAlive(item)) return miss(hash, item);
-  const type = itemType(item);
+  let type = itemType(item);
+  if (type == TYPE_TAGGED && !readsAsStored()) {
+    const verdict = judge(hash, item, COUNTER_GET_ERROR);
+    if (verdict == VERDICT_PENDING) return pendingOutcome;
+    if (verdict == VERDICT_INVALID) return miss(hash, 0);
+    if (verdict == VERDICT_VALID) type = 0;
+  }
   if (type != (kind() & TYPE_MASK) && !acceptsOther(type)) return refuse(type);
   // Without a location the read runs again, so later writes of its connection must wait.
   if (isStub(item) && awaitsDisk(item) && !has(FLAG_NO_VALUE)) return awaitValue(item);
@@ -59,6 +67,11 @@ export function get(hash: u64): u32 {
   if (!isStub(item)) return respondValue(STATUS_OK, item, has(FLAG_WITH_META));
   queueRead(item);
   return DONE;
+}
+
+/** Whether the reader judges tags itself, or copies the item, which must not lose them. */
+function readsAsStored(): bool {
+  return kind() == TYPE_TAGGED || has(FLAG_PEEK | FLAG_INSPECT | FLAG_WITH_EXPIRY);
 }
 
 /** A read of a tagged entry counts once, and as a miss if the client has found it invalid. */

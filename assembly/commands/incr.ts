@@ -4,39 +4,48 @@ import { NUMBER_TEXT_MAX, parseNumber, parsed, sumOverflows, writeNumber } from 
 import { L_TEXT, laneAt } from "../base/layout";
 import {
   ENCODING_UTF8, FLAG_DELTA, FLAG_IF_PRESENT, FLAG_INITIAL, FLAG_WITH_META, STATUS_NOT_A_NUMBER,
-  STATUS_NOT_FOUND, STATUS_OK, STATUS_OVERFLOW, STATUS_WRONG_TYPE,
+  STATUS_NOT_FOUND, STATUS_OK, STATUS_OVERFLOW, STATUS_WRONG_TYPE, TYPE_TAGGED,
 } from "../base/wire";
-import { itemEncoding, itemExpiryMs, itemInlineAt, itemType } from "../memory/item";
+import { itemEncoding, itemExpiryMs, itemInlineAt } from "../memory/item";
 import { isPaged, valueLength } from "../memory/itemStatus";
 import { isStub } from "../memory/stub";
+import { headerBytes, innerAt, innerKind, innerLength, wrapValue } from "../memory/taggedValue";
 import { EVENTS_GENERIC, EVENTS_STRING, notifyWrite } from "../table/events";
+import { hasPlainValue } from "./condition";
 import { expiryMs, field, has, keyAt, keyLength } from "./request";
-import { DEFERRED, finishWith, respondValue } from "./response";
+import { DEFERRED, finishWith, respondValue, scratchAt, setValidItem, validItem } from "./response";
+import { checkTags, pendingOutcome } from "./tagCheck";
 import {
   NO_MEMORY, OVER_QUOTA, WRITTEN, beginWrite, checkFits, current, lookUp, nextVersion, quotaStatus,
   write, written,
 } from "./write";
 
-/** Creates the counter if it is absent. An existing counter keeps its expiry. */
+/** Creates the counter if it is absent. An existing counter keeps its expiry and its tags. */
 export function incr(hash: u64): u32 {
-  const fit = checkFits(keyLength, NUMBER_TEXT_MAX);
+  let fit = checkFits(keyLength, NUMBER_TEXT_MAX);
   if (fit != STATUS_OK) return reject(fit);
   const delta: i64 = has(FLAG_DELTA) ? i64(field(FLAG_DELTA)) : 1;
   beginWrite();
   while (true) {
     lookUp(hash, keyAt, keyLength);
+    if (!checkTags(hash, COUNTER_INCR_ERROR)) return pendingOutcome;
     if (current == 0 && has(FLAG_IF_PRESENT)) {
       return finishWith(COUNTER_INCR_MISS, STATUS_NOT_FOUND);
     }
-    if (current != 0 && itemType(current) != 0) return reject(STATUS_WRONG_TYPE);
+    if (current != 0 && !hasPlainValue(current)) return reject(STATUS_WRONG_TYPE);
     if (!readCounter(current)) return reject(STATUS_NOT_A_NUMBER);
     if (sumOverflows(parsed, delta)) return reject(STATUS_OVERFLOW);
     const text = laneAt + L_TEXT;
-    const length = writeNumber(text, parsed + delta);
+    let length = writeNumber(text, parsed + delta);
+    const isWrapped = current != 0 && current == validItem;
+    if (isWrapped) fit = checkFits(keyLength, headerBytes + length);
+    if (fit != STATUS_OK) return reject(fit);
+    if (isWrapped) length = wrapValue(scratchAt(), ENCODING_UTF8, text, length);
     const expiry = current != 0 ? itemExpiryMs(current) : expiryMs();
     const version = nextVersion(hash);
     const result = write(
-      hash, keyAt, keyLength, text, length, ENCODING_UTF8, 0, version, expiry,
+      hash, keyAt, keyLength, isWrapped ? scratchAt() : text, length,
+      isWrapped ? TYPE_TAGGED : ENCODING_UTF8, 0, version, expiry,
     );
     if (result == NO_MEMORY) return DEFERRED;
     if (result == OVER_QUOTA) return reject(quotaStatus);
@@ -44,12 +53,16 @@ export function incr(hash: u64): u32 {
     count(COUNTER_INCR_OK);
     notifyWrite(EVENTS_STRING, "incrby", keyAt, keyLength);
     if (current == 0 && expiry != 0) notifyWrite(EVENTS_GENERIC, "expire", keyAt, keyLength);
+    if (isWrapped) setValidItem(written);
     return respondValue(STATUS_OK, written, has(FLAG_WITH_META));
   }
 }
 
 /** Parses the counter in `item`, or the initial value if `item` is 0, into `parsed`. */
 function readCounter(item: u32): bool {
+  if (item != 0 && item == validItem) {
+    return innerKind <= ENCODING_UTF8 && parseNumber(innerAt(), innerLength);
+  }
   if (item != 0) return canBeDecimal(item) && parseNumber(itemInlineAt(item), valueLength(item));
   const initial: i64 = has(FLAG_INITIAL) ? i64(field(FLAG_INITIAL)) : 0;
   return parseNumber(laneAt + L_TEXT, writeNumber(laneAt + L_TEXT, initial));

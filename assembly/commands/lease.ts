@@ -9,7 +9,7 @@
 import { COUNTER_SET_ERROR, COUNTER_SET_MISS, COUNTER_SET_OK, count } from "../base/counters";
 import {
   FIELD_BYTES, FLAG_IF_PRESENT, FLAG_NO_VALUE, FLAG_TTL, FLAG_VERSION, LEASE_MS_MAX, RESPONSE_TTL,
-  RESPONSE_VERSION, STATUS_EXISTS, STATUS_NOT_FOUND, STATUS_OK, STATUS_WRONG_TYPE,
+  RESPONSE_VERSION, STATUS_EXISTS, STATUS_NOT_FOUND, STATUS_OK, STATUS_WRONG_TYPE, TYPE_TAGGED,
 } from "../base/wire";
 import { ITEM_LOCATED, ITEM_TOMBSTONE, itemExpiryMs, itemType, itemVersion } from "../memory/item";
 import { KIND_LEASE, TOMBSTONE_GRACE_MS, isExpired, isLease } from "../memory/itemStatus";
@@ -17,10 +17,12 @@ import { isStub } from "../memory/stub";
 import { nowMs, versionOfFill } from "../memory/version";
 import { EVENTS_GENERIC, notifyWrite } from "../table/events";
 import { isReplicating } from "../table/feed";
+import { hasPlainValue } from "./condition";
 import { awaitValue } from "./pendingReads";
 import { expiryMs, field, has, keyAt, keyLength, kind, valueAt, valueLength } from "./request";
 import { DEFERRED, DONE, finishWith, respond, respondStatus, respondValue } from "./response";
 import { notifySet } from "./set";
+import { checkTags, pendingOutcome } from "./tagCheck";
 import {
   NO_MEMORY, OVER_QUOTA, WRITTEN, beginWrite, checkFits, current, lookUp, nextVersion, present,
   quotaStatus, write,
@@ -38,6 +40,7 @@ export function lease(hash: u64): u32 {
   beginWrite();
   while (true) {
     lookUp(hash, keyAt, keyLength);
+    if (kind() != TYPE_TAGGED && !checkTags(hash, COUNTER_SET_ERROR)) return pendingOutcome;
     if (current != 0 && !isRequestedVersion(current)) return respondCurrent();
     if (current == 0 && has(FLAG_IF_PRESENT)) return finishWith(COUNTER_SET_MISS, STATUS_NOT_FOUND);
     const heldMs = present == 0 ? 0 : remainingMs(present);
@@ -105,8 +108,8 @@ function remainingMs(item: u32): u64 {
 }
 
 function respondCurrent(): u32 {
-  const type = itemType(current);
-  if (type != 0 && type != kind()) return finishWith(COUNTER_SET_ERROR, STATUS_WRONG_TYPE);
+  const isAccepted = hasPlainValue(current) || itemType(current) == kind();
+  if (!isAccepted) return finishWith(COUNTER_SET_ERROR, STATUS_WRONG_TYPE);
   if (isStub(current)) return awaitValue(current);
   count(COUNTER_SET_MISS);
   return respondValue(STATUS_OK, current, true);

@@ -9,12 +9,15 @@ import { count } from "../base/counters";
 import { outboxAt_, outboxBytes_ } from "../base/layout";
 import {
   FIELD_BYTES, FLAG_PEEK, FLAG_WITH_EXPIRY, MESSAGE_BYTES_MAX, OP_GET, RESPONSE_CURSOR,
-  RESPONSE_EXPIRY, RESPONSE_HAS_VALUE, RESPONSE_HEADER_BYTES, RESPONSE_TTL, RESPONSE_VERSION,
-  STATUS_OK, STATUS_TOO_LARGE, TYPE_TAGGED,
+  RESPONSE_EXPIRY, RESPONSE_HAS_VALUE, RESPONSE_HEADER_BYTES, RESPONSE_TAGGED, RESPONSE_TTL,
+  RESPONSE_VERSION, STATUS_OK, STATUS_TOO_LARGE, TYPE_TAGGED,
 } from "../base/wire";
 import { itemExpiryMs, itemKind, itemVersion, renewedDigest } from "../memory/item";
 import { copyValue, valueLength } from "../memory/itemStatus";
 import { recordedDigest } from "../memory/renewal";
+import {
+  hasTags, innerAt, innerKind, innerLength, parseTaggedItem, staleMs,
+} from "../memory/taggedValue";
 import { headDigest, isOversized } from "../memory/treeNode";
 import { nowMs } from "../memory/version";
 import { clearSummary } from "./messageSummary";
@@ -31,6 +34,8 @@ export const ON_DISK: u32 = 2;
 export const UNFINISHED: u32 = 3;
 /** Another lane is committing the key (`keyLocks.ts`). Nothing was changed; retry later. */
 export const LOCKED: u32 = 4;
+/** The host has taken the request, and will have it run again (`tagCheck.ts`). */
+export const HELD: u32 = 5;
 
 export const MESSAGE_HEADER_BYTES: u32 = 48;
 const MESSAGE_LENGTH: u32 = 4;
@@ -50,6 +55,13 @@ export let currentConnection: u32 = 0;
 /** The status that `respond` was last given, or NO_STATUS. */
 let lastStatus: u32 = 0;
 const NO_STATUS: u32 = 0xff;
+/** The tagged entry that is valid for the current request, and stands for its inner value, or 0. */
+export let validItem: u32 = 0;
+
+@inline
+export function setValidItem(item: u32): void {
+  validItem = item;
+}
 
 /** The first `reserved` bytes are kept free of responses and of scratch space. */
 export function openOutbox(reserved: u32 = 0): void {
@@ -220,7 +232,7 @@ export function respondWithCursor(item: u32, cursor: u64): u32 {
 
 /** Responds with the version and TTL of `item`, without its value. */
 export function respondMeta(status: u32, item: u32): u32 {
-  const flags = metaFlags(item);
+  const flags = metaFlags(item) | (item == validItem ? RESPONSE_TAGGED : 0);
   writeMeta(respond(status, flags, itemKind(item), 0), item, flags);
   return DONE;
 }
@@ -236,8 +248,20 @@ export function respondWrite(status: u32, subject: u32, meta: bool, old: u32): u
     return DONE;
   }
   flags |= RESPONSE_HAS_VALUE;
+  if (old == validItem) return respondInner(status, subject, flags);
   const length = valueLength(old);
   const at = respond(status, flags, itemKind(old), length);
   copyValue(writeMeta(at, subject, flags), old, length);
+  return DONE;
+}
+
+/** With its metadata, a GET also gets the entry's stale period, in CURSOR. */
+function respondInner(status: u32, subject: u32, flags: u32): u32 {
+  parseTaggedItem(validItem, scratchAt());
+  const hasPeriod = staleMs != 0 && opcode() == OP_GET && (flags & RESPONSE_VERSION) != 0;
+  const extra = (hasPeriod ? RESPONSE_CURSOR : 0) | (hasTags ? RESPONSE_TAGGED : 0);
+  const at = writeMeta(respond(status, flags | extra, innerKind, innerLength), subject, flags);
+  if (hasPeriod) store<u64>(at, staleMs);
+  memory.copy(hasPeriod ? at + FIELD_BYTES : at, innerAt(), innerLength);
   return DONE;
 }

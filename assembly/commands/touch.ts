@@ -12,6 +12,7 @@ import { checkConditions, returnsWrongType } from "./condition";
 import { awaitValue } from "./pendingReads";
 import { expiryMs, has, keyAt, keyLength } from "./request";
 import { DEFERRED, finishWith, respondWrite } from "./response";
+import { checkTags, pendingOutcome } from "./tagCheck";
 import {
   NO_MEMORY, OVER_QUOTA, WRITTEN, beginWrite, current, lookUp, quotaStatus, rewrite, written,
 } from "./write";
@@ -20,6 +21,7 @@ export function touch(hash: u64): u32 {
   beginWrite();
   while (true) {
     lookUp(hash, keyAt, keyLength);
+    if (!checkTags(hash, COUNTER_TOUCH_ERROR)) return pendingOutcome;
     if (current == 0) return finishWith(COUNTER_TOUCH_MISS, STATUS_NOT_FOUND);
     if (returnsWrongType(current)) return finishWith(COUNTER_TOUCH_ERROR, STATUS_WRONG_TYPE);
     const status = checkConditions(current);

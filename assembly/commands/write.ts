@@ -117,6 +117,11 @@ export function reviveExpired(): void {
   current = present;
 }
 
+/** After `lookUp`: lets the value count as absent, like one that has expired. */
+export function hideCurrent(): void {
+  current = 0;
+}
+
 /** Returns STATUS_OK if such an item can ever fit the arena and its feed. */
 export function checkFits(keyLength: u32, length: u32, lengthMax: u32 = valueBytesMax): u32 {
   if (length > lengthMax) return STATUS_TOO_LARGE;

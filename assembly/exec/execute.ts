@@ -19,8 +19,9 @@ import { FRAME_ARRIVAL, FRAME_HEADER_BYTES, FRAME_PERMISSIONS, frameEnd } from "
 import { alignUp, inboxAt_ } from "../base/layout";
 import { refreshReadOnlyStatus } from "../base/readOnly";
 import {
-  BUSY_AFTER_MS, CLOSE_MALFORMED, FLAG_IF_ABSENT, FLAG_INSPECT, FLAG_RETURN_OLD, OP_GET, OP_SET,
-  STATUS_BAD_REQUEST, STATUS_BUSY, STATUS_NOT_FOUND, STATUS_VERSION_MISMATCH, TYPE_MASK,
+  BUSY_AFTER_MS, CLOSE_MALFORMED, FLAG_IF_ABSENT, FLAG_INSPECT, FLAG_RETURN_OLD, OP_CLEAR, OP_GET,
+  OP_SCAN, OP_SET, STATUS_BAD_REQUEST, STATUS_BUSY, STATUS_NOT_FOUND, STATUS_VERSION_MISMATCH,
+  TYPE_MASK,
 } from "../base/wire";
 import { chargeBudget, isBudgetSpent, resetBudget } from "../base/workBudget";
 import { sealFull } from "../memory/allocator";
@@ -44,9 +45,10 @@ import {
   flags, keyAt, keyLength, kind, opcodeAt, readRequest, requestSize,
 } from "../commands/request";
 import {
-  DONE as COMMAND_DONE, LOCKED, ON_DISK, UNFINISHED, closeMessage, currentMessage, openOutbox,
+  DONE as COMMAND_DONE, HELD, LOCKED, ON_DISK, UNFINISHED, closeMessage, currentMessage, openOutbox,
   outboxFull, requestClose, respondTo, setConnection, takeStatus,
 } from "../commands/response";
+import { TURN_HELD, TURN_LATER, heldKeys, mayBeHeld, takeTurn } from "../commands/tagCheck";
 import {
   BATCH_SIZE, decodeInto, hashBatch, isMalformed, prefetchBatch, slotAt, slotIndex,
 } from "./batch";
@@ -194,9 +196,10 @@ function runBatch(n: u32): u32 {
   deferred = mustWait = isUnfinished = false;
   while (slot != end) {
     if (outboxFull() || pendingReadsFull() || isBudgetSpent()) break;
-    const next = runFastPath(slot, end);
+    const isBehind = heldKeys != 0 && mayBeBehindHeld(slot);
+    const next = isBehind ? slot : runFastPath(slot, heldKeys == 0 ? end : slot + BATCH_SLOT_BYTES);
     if (next != slot) slot = next;
-    else if (runSlot(slot)) slot += BATCH_SLOT_BYTES;
+    else if (isBehind ? runInTurn(slot) : runSlot(slot)) slot += BATCH_SLOT_BYTES;
     else break;
   }
   const last = slot == end ? slot - BATCH_SLOT_BYTES : slot;
@@ -214,6 +217,22 @@ function runFastPath(slot: u32, end: u32): u32 {
   const next = op == OP_SET ? runFastSets(slot, end) : slot;
   if (next != slot) stalledSinceMs = 0;
   return next;
+}
+
+/** Whether the request may have to follow one that the host holds (`tagCheck.ts`). */
+function mayBeBehindHeld(slot: u32): bool {
+  if (isMalformed(slot)) return false;
+  const op = opcodeAt(load<u32>(slot));
+  return op == OP_SCAN || op == OP_CLEAR || mayBeHeld(load<u64>(slot, SLOT_HASH));
+}
+
+/** Like `runSlot`, if the host lets the request run. */
+function runInTurn(slot: u32): bool {
+  const frame = load<u32>(slot, SLOT_FRAME);
+  const turn = takeTurn(load<u32>(frame), load<u32>(slot), load<u32>(frame, FRAME_ARRIVAL));
+  if (turn != TURN_LATER) return turn == TURN_HELD || runSlot(slot);
+  deferred = mustWait = true;
+  return false;
 }
 
 /** Runs one request; false when it was deferred or is unfinished. */
@@ -238,6 +257,7 @@ function runSlot(slot: u32): bool {
     if (isSummarized(op)) summarizeSlot(op, requestSize(at));
     return true;
   }
+  if (outcome == HELD) return true;
   if (outcome == UNFINISHED) {
     stalledSinceMs = 0;
     isUnfinished = true;

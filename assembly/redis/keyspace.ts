@@ -16,7 +16,7 @@ import {
 } from "../base/layout";
 import { readOnlyStatus } from "../base/readOnly";
 import {
-  ENCODING_RAW, STATUS_OK, TYPE_EXPIRING_HASH, TYPE_SIBLINGS, TYPE_STREAM,
+  ENCODING_RAW, STATUS_OK, TYPE_EXPIRING_HASH, TYPE_SIBLINGS, TYPE_STREAM, TYPE_TAGGED,
 } from "../base/wire";
 import { spent } from "../base/workBudget";
 import { firstDeadline, hasOnlyExpiredFields } from "../memory/deadlines";
@@ -33,6 +33,9 @@ import { PACKED_HEADER_BYTES, hasScores, isCollection } from "../memory/packed";
 import { PAGE_LIST_HEADER } from "../memory/pages";
 import { isInStagingArea, releaseTemporary } from "../memory/stagingArea";
 import { isStub, stubLength } from "../memory/stub";
+import {
+  VERDICT_INVALID, VERDICT_PENDING, hasTags, headerAt, headerBytes, parseTagged,
+} from "../memory/taggedValue";
 import { HEAD_BYTES, isOversized, isTree } from "../memory/treeNode";
 import { nowMs } from "../memory/version";
 import { EVENTS_ALL, EVENTS_GENERIC } from "../table/events";
@@ -80,10 +83,10 @@ import {
   BLOCKS, GROWS, IS_INTERNAL, LOOKS_UP, OPENS_ONCE, WRITES, firstKey, hasSeveralKeys, rowFlags,
 } from "./table";
 import {
-  CORRUPT, Entry, IS_REVEALED, IS_TOUCH, IS_WHOLE, IS_WRITTEN, PACKED_OPERATIONS_MAX, PASSES_MAX,
-  USES_SLACK, adoptCurrent, checkDraftUnused, checkResult, countPasses, currentWitness, editEntry,
-  entryOf, failTooLarge, fitsStagedItem, hasEntry, isCurrent, lookUpKey, markChanged, newStagedItem,
-  openStored, patchEntry, readEntry, setItem, stageOversized, stageValue,
+  CORRUPT, Entry, HAD_TAGS, IS_REVEALED, IS_TOUCH, IS_WHOLE, IS_WRITTEN, PACKED_OPERATIONS_MAX,
+  PASSES_MAX, USES_SLACK, adoptCurrent, checkDraftUnused, checkResult, countPasses, currentWitness,
+  editEntry, entryOf, failTooLarge, fitsStagedItem, hasEntry, isCurrent, lookUpKey, markChanged,
+  newStagedItem, openStored, patchEntry, readEntry, setItem, stageOversized, stageValue,
 } from "./transaction";
 import {
   FOREIGN_ADDED, FOREIGN_COUNT, FOREIGN_DATA_AT, FOREIGN_DATA_LENGTH, FOREIGN_EXPIRY, FOREIGN_KEY,
@@ -95,6 +98,13 @@ import {
 /** Copies the value of this version to `to`, if the host has read it from the disk tier. */
 @external("env", "fetch")
 declare function fetch(keyAt: u32, keyLength: u32, version: u64, to: u32, length: u32): bool;
+
+/**
+ * The `VERDICT_…` on the header of a tagged entry whose tags have to last until `untilMs`. With
+ * `mayGuess`, the host may say that it is valid, and discard the command afterwards.
+ */
+@external("env", "judge")
+declare function judge(headerAt: u32, headerBytes: u32, untilMs: f64, mayGuess: bool): u32;
 
 export const WRONG_TYPE = "WRONGTYPE Operation against a key holding the wrong kind of value";
 const KEY_BYTES_MAX: u32 = 0xffff;
@@ -277,6 +287,7 @@ function find(access: u32): void {
   kind = exists ? itemKind(item) : 0;
   if (!exists && (access & IS_TARGET) != 0) noteMiss();
   if (kind == TYPE_EXPIRING_HASH && (access & AS_STORED) == 0) hideIfExpired();
+  if (kind == TYPE_TAGGED) hideIfInvalidated(access);
   if ((access & IS_LOOKUP) == 0 || isInStagingArea(item)) return;
   count(exists ? COUNTER_GET_OK : COUNTER_GET_MISS);
   // A value read from disk is new to the policy once it is promoted.
@@ -287,6 +298,26 @@ function find(access: u32): void {
 /** A hash without a live field is absent. It stays in the store until its master removes it. */
 function hideIfExpired(): void {
   if (firstDeadline(item) > nowMs || !hasOnlyExpiredFields(residentItem())) return;
+  hide();
+}
+
+/** An invalidated entry is absent. It stays in the store until it expires or is replaced. */
+function hideIfInvalidated(access: u32): void {
+  if (isInvalidated(0)) hide();
+  else if (hasTags && (access & REVEALS) != 0 && changetype<u32>(entry) != 0) {
+    entry.state |= HAD_TAGS;
+  }
+}
+
+/** For the open key, a tagged entry. Guesses let a command on many keys ask about all at once. */
+function isInvalidated(untilMs: f64): bool {
+  if (!parseTagged(value(), length()) || !hasTags) return false;
+  const verdict = judge(headerAt, headerBytes, untilMs, isStaging && hasSeveralKeys());
+  if (verdict == VERDICT_PENDING) interrupt(OUTCOME_ON_DISK);
+  return verdict == VERDICT_INVALID;
+}
+
+function hide(): void {
   exists = false;
   item = kind = 0;
   expiryMs = 0;
@@ -585,6 +616,8 @@ function setExpiry(expiry: u64): void {
     return;
   }
   residentItem();
+  // This ends the attempt, unless the host has made the tags last as long.
+  if (kind == TYPE_TAGGED) isInvalidated(expiry == 0 ? Infinity : f64(expiry));
   // A tree is built in steps, whereas the digest for a renewal takes one pass over all elements.
   const isPacked = isCollection(kind) && !isTree(item);
   if (isPacked && length() > packedBytesMax && !isInStagingArea(item)) buildStored();

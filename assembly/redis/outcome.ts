@@ -37,7 +37,7 @@ export const OUTCOME_CONFLICT: u32 = 15;
 export const OUTCOME_CLEANED: u32 = 16;
 /** Other threads hold the memory, the feed, a key's lock or the gate. */
 export const OUTCOME_WAIT: u32 = 17;
-/** The command needs a value from the disk tier. */
+/** The command needs a value from the disk tier, or the host's verdict on an entry's tags. */
 export const OUTCOME_ON_DISK: u32 = 18;
 export const OUTCOME_STAGING_FULL: u32 = 19;
 export const OUTCOME_OVER_BUDGET: u32 = 20;

@@ -68,8 +68,8 @@ import {
   nextKey, rowFlags, rowIndex, runRow, selectRow,
 } from "./table";
 import {
-  Entry, IS_REVEALED, IS_WRITTEN, WAS_REVEALED, beginTransaction, firstEntry, isEntry, isPinned,
-  nextEntry, pause, resume, tryResume,
+  Entry, HAD_TAGS, IS_REVEALED, IS_WRITTEN, WAS_REVEALED, beginTransaction, firstEntry, isEntry,
+  isPinned, nextEntry, pause, resume, tryResume,
 } from "./transaction";
 import {
   ARGUMENTS_BYTES, MODE_ALONE, MODE_CLUSTER, MODE_CONDITIONAL, MODE_IN_TURN, MODE_LIMITS,
@@ -91,6 +91,7 @@ const CHANGE_SET: u8 = 1;
 const CHANGE_DELETE: u8 = 2;
 const CHANGE_READ: u8 = 5;
 const OUTDATED: u64 = 1;
+const UNTRACKABLE: u64 = 2;
 
 /** Set by `checkCommand`: the first key that is not empty, or 0, and where the keys are. */
 export let routingKey: u32 = 0;
@@ -382,6 +383,7 @@ export function listUsedKeys(withReads: bool): void {
       listKey(entry, kind, withReads ? entry.witness : entry.version);
     }
     if (withReads && (entry.state & IS_REVEALED) != 0) listKey(entry, CHANGE_READ, entry.version);
+    if (withReads && (entry.state & HAD_TAGS) != 0) listKey(entry, CHANGE_READ, UNTRACKABLE);
   }
   reportReplies();
 }

@@ -81,10 +81,12 @@ export const IS_STORED: u32 = 32;
 export const IS_TOUCH: u32 = 64;
 /** Even as the only key, it gets the slack of the quota unless a command grows. */
 export const USES_SLACK: u32 = 128;
+/** A command that only reads has used a tagged entry, which can vanish without any write of it. */
+export const HAD_TAGS: u32 = 256;
 /** A result like those of `write.ts`: another lane keeps the key's lock. */
 export const KEY_LOCKED: u32 = 5;
 /** The higher bits count the passes that commands may have made over its packed value. */
-const PASSES_SHIFT: u32 = 8;
+const PASSES_SHIFT: u32 = 9;
 const ENTRY_FIELD_BYTES: u32 = (offsetof<Entry>() + 15) & ~15;
 
 /** The fields of a record of `dictionary.ts`, whose string is the stored key. */

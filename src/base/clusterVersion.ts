@@ -28,6 +28,8 @@ export const FEATURES = {
   castingVote: 4,
   /** The topology has the length of the masters' lease. */
   agreedLease: 4,
+  /** A forwarded GET returns the value of an entry with tags, which a near cache must not get. */
+  forwardedTaggedReads: 4,
 } as const satisfies Record<string, number>;
 
 /**

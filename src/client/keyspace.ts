@@ -45,6 +45,7 @@ import {
 import { readApplied, readBigCounter, readCounter, readOk } from '../protocol/results.js';
 import type { Serializer } from '../protocol/serializer.js';
 import type { TagSnapshot } from '../protocol/taggedEntry.js';
+import { ttlOfWrite } from '../protocol/tagKeys.js';
 import { readText } from '../protocol/text.js';
 import { FLAG_PATTERN, FLAG_WITH_LEASES } from '../protocol/wire.js';
 import { type GetOptions, hasTags, type TagOptions } from './caching/tags.js';
@@ -275,18 +276,21 @@ export abstract class Keyspace<V = unknown, K extends NamespaceKey = Key, In = V
     const request = setRequest(this.#view.key(key), this.#codec.encode(value), options);
     // The caller may reuse its buffers while the tokens are read.
     copyArguments(request);
-    return this.#writeTagged([request.key as Key], tags, options, (call, tokens) =>
+    return this.#writeTagged([request.key as Key], request, tags, options, (call, tokens) =>
       this.#submitter.submitWrite(withTags(request, tokens), readApplied, call),
     );
   }
 
   #writeTagged<T>(
     keys: readonly Key[],
+    first: Request,
     tags: TagOptions['tags'],
     options: SetOptions & CallOptions,
     send: (options: CallOptions, tokens: TagSnapshot) => Promise<T>,
   ): Promise<T> {
-    const tokens = this.#view.tags.tokensForWrite(this.#view.tenant.tags(tags), options);
+    const view = this.#view;
+    const ttlMs = ttlOfWrite(first, view.shared.context.clock.nowMs());
+    const tokens = view.tags.tokensForWrite(view.tenant.tags(tags), ttlMs, options);
     if (tokens instanceof Promise) return this.#submitter.holdWrite(keys, tokens, options, send);
     return send(options, tokens);
   }
@@ -443,7 +447,8 @@ export abstract class Keyspace<V = unknown, K extends NamespaceKey = Key, In = V
     if (!hasTags(all)) return this.#batch(setBatch(entries, all, this.#view), all);
     const { tags, ...options } = all;
     const batch = setBatch(entries, options, this.#view);
-    return this.#writeTagged(batch.keys, tags, options, (call, tokens) =>
+    if (batch.keys.length === 0) return 0;
+    return this.#writeTagged(batch.keys, batch.request(0), tags, options, (call, tokens) =>
       this.#batch(batch.withTags(tokens), call),
     );
   }

@@ -16,9 +16,21 @@ export interface TagStore {
   find(key: Key, tags: readonly string[], options: CallOptions): Promise<Entry | undefined>;
   /** Whether none of the tags has been invalidated since the snapshot. */
   isCurrent(tags: TagSnapshot, options: CallOptions): Promise<boolean>;
-  snapshotBeforeLoad(tags: readonly string[], options: CallOptions): Promise<TagSnapshot>;
+  /** The tags then outlast an entry with `ttlMs`. */
+  snapshotBeforeLoad(
+    tags: readonly string[],
+    ttlMs: number,
+    options: CallOptions,
+  ): Promise<TagSnapshot>;
   /** Like a snapshot that was taken at the monotonic time `sinceMs`. */
-  snapshotAt(sinceMs: number, tags: readonly string[], options: CallOptions): Promise<TagSnapshot>;
+  snapshotAt(
+    sinceMs: number,
+    tags: readonly string[],
+    ttlMs: number,
+    options: CallOptions,
+  ): Promise<TagSnapshot>;
+  /** Makes the tags outlast an entry with `ttlMs`. Undefined if they are known to. */
+  keep(tags: TagSnapshot, ttlMs: number, options: CallOptions): Promise<unknown> | undefined;
 }
 
 export interface LoadDeps extends LeaseDeps {

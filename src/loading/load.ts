@@ -24,6 +24,7 @@ import type { Request } from '../protocol/request.js';
 import { delRequest, metaRequest, setRequest } from '../protocol/requestBuilders.js';
 import { readExists } from '../protocol/results.js';
 import type { TagSnapshot } from '../protocol/taggedEntry.js';
+import { ttlOfWrite } from '../protocol/tagKeys.js';
 import { textBytes } from '../protocol/text.js';
 import { type LoadDeps, rethrowRefusal } from './deps.js';
 import { type Entry, NO_TAGS, withTags } from './entry.js';
@@ -344,9 +345,12 @@ export class Load {
 
   /** They are read before the loader runs, so that a later invalidation counts. */
   async #readTokens(lease: HeldLease | undefined): Promise<TagSnapshot | undefined> {
-    const { tags, call } = this.owner.policy;
+    const { tags, call, hardMs, ttlMs = 0, staleMs } = this.owner.policy;
     const all = [...new Set([...tags, ...this.#formerTags.keys()])];
-    const tokens = await this.#deps.tags?.snapshotBeforeLoad(all, call).catch(rethrowRefusal);
+    const lifeMs = hardMs + ttlMs + staleMs;
+    const tokens = await this.#deps.tags
+      ?.snapshotBeforeLoad(all, lifeMs, call)
+      .catch(rethrowRefusal);
     if (tokens !== undefined) this.#keepWhileCurrent(lease, tokens);
     return tokens;
   }
@@ -426,7 +430,7 @@ export class Load {
     try {
       const set = run.setRequest(key, loaded, policy, this.#deps.random, ifVersion);
       if (!run.tags?.length) return set;
-      return this.#tokensOfRun(run.tags, run.startMs, known)
+      return this.#tokensOfRun(run.tags, run.startMs, known, set)
         .then((tokens) => withTags(set, tokens))
         .catch((error) => this.#report(error));
     } catch (error) {
@@ -434,12 +438,17 @@ export class Load {
     }
   }
 
-  async #tokensOfRun(tags: readonly string[], startMs: number, known: TagSnapshot) {
-    const tokens = tokensOf(tags, known);
+  async #tokensOfRun(tags: readonly string[], startMs: number, known: TagSnapshot, set: Request) {
+    const { tags: store, clock } = this.#deps;
+    const { writeCall } = this.owner.policy;
+    const ttlMs = ttlOfWrite(set, clock.nowMs());
+    let tokens = tokensOf(tags, known);
     const late = tags.filter((tag) => !known.has(tag));
-    if (late.length === 0) return tokens;
-    const added = await this.#deps.tags?.snapshotAt(startMs, late, this.owner.policy.writeCall);
-    return new Map([...tokens, ...(added ?? [])]);
+    if (late.length > 0 && store !== undefined)
+      tokens = new Map([...tokens, ...(await store.snapshotAt(startMs, late, ttlMs, writeCall))]);
+    const keeping = store?.keep(tokens, ttlMs, writeCall);
+    if (keeping !== undefined) await keeping;
+    return tokens;
   }
 
   async #write(set: Request): Promise<void> {

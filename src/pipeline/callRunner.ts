@@ -10,6 +10,7 @@ import type { ScriptCacheLink } from './scriptCacheLink.js';
 import type { FrameQueue } from './sessions/frameQueue.js';
 import type { Session } from './sessions/session.js';
 import type { Stage } from './stage.js';
+import type { TagJudge } from './tags/tagJudge.js';
 
 /** The thread's part of pub/sub. */
 export interface Publisher {
@@ -45,6 +46,7 @@ export interface CallRunnerDeps
     Pick<ExecutorDeps, 'clock' | 'timers' | 'log' | 'counters'> {
   readonly executor: Executor;
   readonly view: CallView;
+  readonly tagJudge: TagJudge;
   /** See `SharedState.hasBusyThread`. */
   readonly isNodeBusy?: (() => boolean) | undefined;
   readonly onCalled: NonNullable<Stage['called']>;

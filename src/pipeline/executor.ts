@@ -20,6 +20,7 @@
  * - Another thread holds memory that is needed (WAIT): the rest stays in the inbox until the next
  *   tick.
  * - A value is only on disk: see `tierReads.ts`.
+ * - A request depends on the tags of an entry: see `tags/heldRequests.ts`.
  * - A session closes with frames in the inbox: they are executed, since they were received, and the
  *   responses are dropped. Its slot is not reused until the inbox is empty.
  */
@@ -35,6 +36,7 @@ import type { InboxRequests } from './requestStats/inboxRequests.js';
 import type { Session } from './sessions/session.js';
 import { COUNTER, increment, type ThreadCounters } from './sharedState.js';
 import type { Deliver } from './stage.js';
+import { HeldRequests, type HeldRequestsDeps } from './tags/heldRequests.js';
 import { TierReads } from './tierReads.js';
 
 /** Calls of the core per tick, after which sockets are read again. */
@@ -67,6 +69,7 @@ export interface ExecutorDeps extends Pick<Runtime, 'clock' | 'timers'> {
   readonly tier?: TierLink | undefined;
   /** Makes the replicator read the lane's feeds, if it has left records there. */
   readonly wakeReplicator?: (() => void) | undefined;
+  readonly tags: HeldRequestsDeps['tags'];
   /** The first response stage. */
   readonly deliver: Deliver;
   /** Called after each call of the core, before its responses are delivered. */
@@ -85,10 +88,13 @@ interface ExecutionWaiter {
   readonly callback: () => void;
   /** The session's `submittedBytes` at the end of the tick in which the wait began. */
   untilBytes: number | undefined;
+  /** From then on, it waits only for the held requests before this serial number. */
+  untilSerial: number | undefined;
   isDue: boolean;
 }
 
 export class Executor {
+  readonly held: HeldRequests;
   readonly #lane: StoreLane;
   readonly #deps: ExecutorDeps;
   readonly #slots: (Session | undefined)[] = [];
@@ -115,16 +121,17 @@ export class Executor {
     this.#lane = deps.lane;
     const wake = (): void => this.#schedule();
     this.#tier = deps.tier && new TierReads({ ...deps, ...deps.tier, executor: this, wake });
+    this.held = new HeldRequests({ ...deps, sessions: this.#slots, wake });
   }
 
-  /** True when nothing is queued and no tier read is pending. */
+  /** True when nothing is queued and nothing waits for a tier read or for tags. */
   get done(): boolean {
-    return this.idle && (this.#tier?.idle ?? true);
+    return this.idle && (this.#tier?.idle ?? true) && this.held.idle;
   }
 
   /** True when the inbox and the backlog are empty. */
   get idle(): boolean {
-    return this.#lane.queuedBytes === 0 && this.#backlog.length === 0;
+    return this.#lane.queuedBytes === 0 && this.#backlog.length === 0 && !this.held.hasReleased;
   }
 
   /**
@@ -155,6 +162,7 @@ export class Executor {
     session.execution.slot = -1;
     session.execution.queue.clear();
     this.#slots[slot] = undefined;
+    if (session.execution.awaitingTagsBytes > 0) this.held.close(session);
     if (this.#lane.queuedBytes === 0) this.#freeSlots.push(slot);
     else this.#closedSlots.push(slot);
     if (this.#waiters.length > 0) this.#schedule();
@@ -162,6 +170,7 @@ export class Executor {
 
   /** Delivers responses that do not come from the lane. */
   respond(session: Session, responses: Uint8Array): void {
+    if (session.execution.awaitingTagsBytes > 0) this.held.onResponses(session, responses);
     if (session.isOpen && this.#deps.deliver(session, responses, 0)) session.pause();
   }
 
@@ -179,7 +188,14 @@ export class Executor {
    * also calls back after `deadlineMs` on the monotonic clock.
    */
   whenExecuted(session: Session, deadlineMs: number, callback: () => void): void {
-    this.#waiters.push({ session, deadlineMs, callback, untilBytes: undefined, isDue: false });
+    this.#waiters.push({
+      session,
+      deadlineMs,
+      callback,
+      untilBytes: undefined,
+      untilSerial: undefined,
+      isDue: false,
+    });
     this.#schedule();
   }
 
@@ -187,7 +203,9 @@ export class Executor {
   #markDueWaiters(): void {
     for (const waiter of this.#waiters) {
       const { submittedBytes, queue } = waiter.session.execution;
-      waiter.isDue ||= submittedBytes - queue.bytes >= (waiter.untilBytes ?? Infinity);
+      if (submittedBytes - queue.bytes < (waiter.untilBytes ?? Infinity)) continue;
+      waiter.untilSerial ??= this.held.nextSerial;
+      waiter.isDue ||= !this.held.hasBefore(waiter.session, waiter.untilSerial);
     }
   }
 
@@ -318,12 +336,15 @@ export class Executor {
     const { clock, counters } = this.#deps;
     increment(counters, COUNTER.batches);
     for (let round = 0; round < ROUNDS_PER_TICK; round++) {
+      this.held.beginExecution();
       const result = this.#lane.execute(clock.nowMs());
+      const isBarred = this.held.endExecution();
       this.#deps.inboxRequests?.beginDelivery();
       // Before the delivery, which may submit further frames.
       if (result === DONE) this.#markInboxExecuted();
       const stalled = this.#tier?.collect(this.#lane.arenaLanes) ?? false;
-      const backpressured = this.#deliver() || stalled;
+      const backpressured = this.#deliver() || stalled || isBarred;
+      this.held.advance();
       if (result === DONE) {
         this.#onInboxEmpty();
         return;
@@ -352,6 +373,7 @@ export class Executor {
       const session = this.#slots[lane.messageConnection];
       if (session === undefined) continue;
       const responses = new Uint8Array(lane.buffer, lane.messageAt, lane.messageLength);
+      if (session.execution.awaitingTagsBytes > 0) this.held.onResponses(session, responses);
       if (inboxRequests !== undefined) inboxRequests.message = responses;
       if (!this.#deps.deliver(session, responses, lane.closeCode)) continue;
       session.pause();
@@ -384,7 +406,18 @@ export class Executor {
     this.#markDueWaiters();
     for (const slot of this.#closedSlots) this.#freeSlots.push(slot);
     if (this.#closedSlots.length > 0) this.#closedSlots = [];
+    if (this.held.hasReleased) this.#queueReleased();
     if (this.#backlog.length > 0 && !this.#isLending) this.#submitBacklog();
+  }
+
+  /** They go first, because a scan or a clear of their session may be waiting for them. */
+  #queueReleased(): void {
+    for (const { session, bytes, arrivalMs } of this.held.takeReleased()) {
+      if (!session.isOpen) continue;
+      session.execution.held = true;
+      session.execution.queue.unshift(bytes, arrivalMs);
+      this.#addToBacklog(session);
+    }
   }
 
   /** Submits queued frames round-robin until the inbox is full or the backlog is empty. */

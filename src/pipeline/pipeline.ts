@@ -52,9 +52,11 @@ import { COUNTER, increment, type ThreadCounters } from './sharedState.js';
 import { type Confirm, type Deliver, DIRECT, type Stage } from './stage.js';
 import { authorize, filterScans, rejectLargeValues } from './stages/authorization.js';
 import { ComputedWrites, type ComputedWritesDeps } from './stages/computedWrites.js';
+import { refuseTaggedValues } from './stages/responses.js';
+import { TagJudge } from './tags/tagJudge.js';
 
 export interface PipelineDeps
-  extends Omit<ExecutorDeps, 'deliver' | 'inboxRequests' | 'onExecuted' | 'onResumed'>,
+  extends Omit<ExecutorDeps, 'deliver' | 'inboxRequests' | 'onExecuted' | 'onResumed' | 'tags'>,
     Pick<
       ComputedWritesDeps,
       | 'view'
@@ -84,6 +86,7 @@ export class Pipeline {
   /** For the Redis port, which runs commands and transactions itself where it can. */
   readonly engineOptions: EngineOptions;
   readonly turns: FairQueue;
+  readonly tagJudge: TagJudge;
   /** In a cluster, `buildPipeline` replaces it with the stage that routes requests. */
   router: Router = LOCAL_ROUTER;
   /** Whether the socket of one of this thread's links to its peers takes no more bytes. */
@@ -125,8 +128,16 @@ export class Pipeline {
       inbox: new InboxRequests(recorder, deps.lane),
       buffer: new CopyBuffer(() => this.sessions.map((session) => session?.tracker?.pending)),
     };
+    const routes: ComputedWritesDeps['routes'] = {
+      generation: () => this.router.routeGeneration,
+      refresh: () => this.router.refreshRoutes(),
+      reroute: (session) => this.#reroute(session),
+    };
+    const tagJudge = new TagJudge(this, deps.timers);
+    this.tagJudge = tagJudge;
     this.#executor = new Executor({
       ...deps,
+      tags: { judge: tagJudge, routes, view: deps.view },
       inboxRequests: this.#tracking?.inbox,
       deliver: this.#responsePathFrom(0),
       onResumed: (session) => this.#computed.wake(session),
@@ -143,14 +154,9 @@ export class Pipeline {
       if (pacer === undefined) deps.timers.soon(proceed);
       else pacer.partsWritten?.(session, id, proceed);
     };
-    const routes: ComputedWritesDeps['routes'] = {
-      generation: () => this.router.routeGeneration,
-      refresh: () => this.router.refreshRoutes(),
-      reroute: (session) => this.#reroute(session),
-    };
     const shared = { ...deps, executor, onCalled, turns: this.turns, work: this.#work };
     this.#computed = this.use(
-      (deliver) => new ComputedWrites({ ...shared, onPartsWritten, routes, deliver }),
+      (deliver) => new ComputedWrites({ ...shared, onPartsWritten, routes, tagJudge, deliver }),
     );
     this.#batches = this.use(() => new BatchApplier(shared));
   }
@@ -432,8 +438,8 @@ export class Pipeline {
    * peer or `callLocal` has run, which have had that wait.
    */
   relay(session: Session, responses: Uint8Array): void {
-    session.relayedResponses = responses;
-    this.respond(session, responses);
+    session.relayedResponses = session.mayHaveNearCache ? refuseTaggedValues(responses) : responses;
+    this.respond(session, session.relayedResponses);
     session.relayedResponses = undefined;
   }
 
@@ -465,6 +471,7 @@ export class Pipeline {
     session.reroutes++;
     const isEarlier = session.forwardedBytes > 0;
     const route = (frame: Uint8Array) => this.#runRequestStages(session, frame, isEarlier);
+    this.#executor.held.reroute(session, route);
     const { paused, queue } = session.execution;
     for (const { bytes, arrivalMs } of paused ? queue.takeAll() : []) {
       const local = route(bytes);

@@ -19,6 +19,8 @@ export const CHANGE_CLEAR = 3;
 export const CHANGE_RESET = 4;
 /** Only in the response to a CALL: a key that it has read, and the version that it saw. */
 export const CHANGE_READ = 5;
+/** The version of a further read of a tagged entry, whose invalidation is no change of its key. */
+export const UNTRACKABLE_VERSION = 2n;
 
 export const CHANGE_KEY_LENGTH_AT = 1;
 export const CHANGE_VERSION_AT = 3;

@@ -1,4 +1,4 @@
-/** The requests of leases, and the response to LEASE (`docs/internals/formats.md`). */
+/** The requests of leases, and the response to LEASE (`docs/reference/wire.md`). */
 import type { Key } from './apiTypes.js';
 import { errorOfStatus } from './errors.js';
 import { newRequest, type Request } from './request.js';

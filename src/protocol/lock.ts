@@ -1,4 +1,4 @@
-/** The requests LOCK and UNLOCK of the strong keyspace (`docs/internals/formats.md`). */
+/** The requests LOCK and UNLOCK of the strong keyspace (`docs/reference/wire.md`). */
 import type { Key } from './apiTypes.js';
 import { InvalidArgumentError } from './errors.js';
 import { newRequest, type Request } from './request.js';

@@ -1,6 +1,6 @@
 /**
  * The value of an item of `TYPE_TAGGED`. It is valid only while the key of each of its tags holds
- * the token that is stored here. Nodes do not check that; clients do.
+ * the token that is stored here. `tagKeys.ts` has the rules.
  *
  *   count u8 | count × (name length u16 | name | token, 16 bytes) | encoding u8 | value
  *

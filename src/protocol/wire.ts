@@ -297,6 +297,8 @@ export const RESPONSE_FIELD_FLAGS = 0x000f;
 export const RESPONSE_HAS_VALUE = 1 << 4;
 /** All commands of the CALL only read, so its response acknowledges no write. */
 export const RESPONSE_READ_ONLY = 1 << 5;
+/** The item is a tagged entry that the node has found valid. No change will report its end. */
+export const RESPONSE_TAGGED = 1 << 6;
 
 /** The low four bits of the encoding byte: the value encoding. */
 export const ENCODING_MASK = 0x0f;

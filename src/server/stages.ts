@@ -209,6 +209,7 @@ function addRouting(
         acks,
         durableAcks,
         calls: pipeline.calls,
+        tagJudge: pipeline.tagJudge,
         defaultLevel: deps.defaultLevel ?? levelOne,
         maxWaitingBytes: maxHeldBytes,
         submit: (session, frame) => pipeline.submitLocal(session, frame),

@@ -41,6 +41,8 @@ export interface CoreFunctions {
   outboxEnd(): number;
   getDirect(keyLength: number, nowMs: number): number;
   setDirect(keyLength: number, length: number, kind: number, ttlMs: number, nowMs: number): number;
+  /** See `assembly/commands/tagCheck.ts`. */
+  setHeldKeys(bits: bigint): void;
   /** Returns 0 or 1. */
   mayHaveEvicted(keyAt: number, keyLength: number): number;
   /** Returns 0 or 1. */
@@ -183,6 +185,7 @@ export interface CoreHost {
   unwind(): void;
   spill(bytes: number): boolean;
   fetch(keyAt: number, keyLength: number, version: bigint, to: number, length: number): boolean;
+  judge(headerAt: number, headerBytes: number, untilMs: number, mayGuess: number): number;
   isLocal(at: number, length: number): boolean;
   mayReadCopy(slot: number): boolean;
   hasScript(row: number, at: number, length: number): boolean;
@@ -190,10 +193,29 @@ export interface CoreHost {
   evaluate(slot: number, arena: number, replied: number): number;
 }
 
+/** The verdicts on a tagged entry: see `assembly/memory/taggedValue.ts`. */
+export const VERDICT = { VALID: 0, INVALID: 1, PENDING: 2, NONE: 3 } as const;
+export const TURN = { NOW: 0, HELD: 1, LATER: 2 } as const;
+
+/** The imports of `assembly/commands/tagCheck.ts`. */
+export interface TagHost {
+  judgeRequest(
+    connection: number,
+    at: number,
+    bit: number,
+    arrivalMs: number,
+    headerAt: number,
+    headerBytes: number,
+  ): number;
+  takeTurn(connection: number, at: number, arrivalMs: number): number;
+}
+
 export interface Core {
   readonly functions: CoreFunctions;
   /** Must be set before a Redis command runs. */
   host: CoreHost | undefined;
+  /** Without it, requests see an entry with tags as an item of another type. */
+  tags: TagHost | undefined;
   /** Receives the keyspace events of `assembly/table/events.ts`. */
   events: EventWriter | undefined;
   /** The value of an exported constant, such as `OP_GET`. Throws if there is none. */
@@ -237,15 +259,22 @@ export function instantiateCore(module: WasmModule, memory: WasmMemory): Core {
     spill: (bytes) => host().spill(bytes),
     fetch: (keyAt, keyLength, version, to, length) =>
       host().fetch(keyAt, keyLength, version, to, length),
+    judge: (at, bytes, untilMs, mayGuess) => host().judge(at, bytes, untilMs, mayGuess),
     isLocal: (at, length) => host().isLocal(at, length),
     mayReadCopy: (slot) => host().mayReadCopy(slot),
     hasScript: (row, at, length) => host().hasScript(row, at, length),
     digest: (at, length) => host().digest(at, length),
     evaluate: (slot, arena, replied) => host().evaluate(slot, arena, replied),
   };
+  const tagImports: TagHost = {
+    judgeRequest: (...args) => core.tags?.judgeRequest(...args) ?? VERDICT.NONE,
+    takeTurn: (connection, at, arrivalMs) =>
+      core.tags?.takeTurn(connection, at, arrivalMs) ?? TURN.NOW,
+  };
   const { buffer } = memory;
   const exported = instantiate<CoreFunctions & Record<string, unknown>>(module, memory, {
     ...commandImports,
+    ...tagImports,
     addEvent: (...[nameAt, database, at, length, removedMs, isStaged]: EventArguments) => {
       const key = new Uint8Array(buffer, at >>> 0, length);
       core.events?.add({ nameAt, database, key, removedMs }, isStaged !== 0);
@@ -257,6 +286,7 @@ export function instantiateCore(module: WasmModule, memory: WasmMemory): Core {
     // V8 keeps so many exports in a hash table, but gives a smaller copy fixed offsets.
     functions: Object.fromEntries(withoutConstants) as typeof exported,
     host: undefined,
+    tags: undefined,
     events: undefined,
     constant: memoize((name) => {
       const global = exported[name];

@@ -4,17 +4,22 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { type Client, connect, type Loader, type Namespace } from '../../src/client/index.js';
 import type { StatsDocument } from '../../src/metrics/stats.js';
+import { encodeLevel } from '../../src/protocol/consistencyLevel.js';
+import { STATUS } from '../../src/protocol/status.js';
 import { PackedValue } from '../../src/protocol/value.js';
-import { TYPE_TAGGED } from '../../src/protocol/wire.js';
+import { OP_DELETE, OP_GET, OP_INCR, TYPE_TAGGED } from '../../src/protocol/wire.js';
 import { RespClient } from '../support/respClient.js';
 import { effort, seed } from '../support/seed.js';
 import { bySet } from '../support/sets.js';
 import { waitFor } from '../support/waitFor.js';
+import type { Call } from './conformance/adapter.js';
 import { ADAPTERS } from './conformance/adapters.js';
 import { portOf } from './conformance/secureCluster.js';
 import { orlop } from './support/cli.js';
 import { NO_FAULTS, SHARDED } from './support/cluster.js';
+import { GrpcClient } from './support/grpcClient.js';
 import { runInvalidationWorkload } from './support/invalidationWorkload.js';
+import { get, RawSocket } from './support/rawSocket.js';
 import { keyOf, SecretFolder, usersFile } from './support/security.js';
 import { RPC_PORT_FLAGS, startServer } from './support/server.js';
 import { TestCluster } from './support/testCluster.js';
@@ -180,9 +185,6 @@ describe('set', () => {
       await expect(client.set('bad', 1, { tags })).rejects.toMatchObject(INVALID);
       await expect(client.getOrSet('bad', () => 1, { tags })).rejects.toMatchObject(INVALID);
     }
-    await expect(client.set('bad', 1, { tags: ['a'], ifAbsent: true })).rejects.toMatchObject(
-      INVALID,
-    );
     await expect(client.invalidateTags('tag' as never)).rejects.toMatchObject(INVALID);
     expect(await client.has('bad')).toBe(false);
     await client.set('most', 1, { tags: many.slice(1) });
@@ -322,39 +324,252 @@ describe('a namespace', () => {
   });
 });
 
-it('is refused by protocols that do not check tags', async () => {
-  await client.set('checked', 'secret', { tags: ['c'] });
-  const { httpUrl, respPort, url } = cluster.at(2);
-  expect([
-    await cluster.status(2, 'checked'),
-    await cluster.status(2, 'checked', 'quorum'),
-  ]).toEqual([409, 409]);
-  const meta = await (await fetch(`${httpUrl}/v1/meta/checked`)).json();
-  expect(meta).toMatchObject({ type: 'tagged', tags: ['c'] });
-  const redis = await RespClient.connect(respPort);
-  expect(await redis.raw('GET', 'checked')).toMatch(/^-WRONGTYPE/);
-  expect(await redis.raw('GETRANGE', 'checked', 0, -1)).toMatch(/^-WRONGTYPE/);
-  expect(await redis.call('MGET', 'checked')).toEqual([null]);
-  expect((await orlop(['get', 'checked', '--url', url])).stdout).toContain('secret');
-  expect(await redis.call('DEL', 'orlop:tag:c')).toBe(1);
-  await redis.close();
-  await waitFor(async () => expect(await client.get('checked')).toBeUndefined());
+describe('the node', () => {
+  const text = (data: string) => ({ encoding: 'text', data: Buffer.from(data) }) as const;
+
+  /**
+   * Runs `use` on a valid entry and on a plain value, then on an invalidated entry and on an absent
+   * key. Each pair must behave alike. The keys are spread over the nodes, and so are their tags.
+   */
+  async function expectLikePlain(use: (key: string, version: bigint) => Promise<unknown>) {
+    const outcome = async (isTagged: boolean, isGone: boolean): Promise<unknown> => {
+      const key = randomUUID();
+      await client.set(key, '41', { ttl: '1h', tags: isTagged ? ['shared', key] : [] });
+      const { version = 0n } = (await client.getWithMeta(key)) ?? {};
+      if (isGone) await (isTagged ? client.invalidateTags([key]) : client.del(key));
+      const result = await use(key, version);
+      const after = await client.getWithMeta(key, { level: 'all' });
+      return { result, value: after?.value, minutes: Math.round((after?.ttlMs ?? 0) / 60_000) };
+    };
+    const [valid, plain, invalid, absent] = await Promise.all(
+      [false, true].flatMap((isGone) => [outcome(true, isGone), outcome(false, isGone)]),
+    );
+    expect({ valid, invalid }).toEqual({ valid: plain, invalid: absent });
+  }
+
+  describe.each(ADAPTERS.slice(1))('over $name', (adapter) => {
+    it.each(['one', 'quorum'] as const)('judges the tags for each call at %s', async (level) => {
+      const port = portOf(cluster.at(2), adapter);
+      const protocol = await adapter.connect({ host: '127.0.0.1', port });
+      const value = text('new');
+      const calls: ((ifVersion: bigint) => Omit<Call, 'key'>)[] = [
+        () => ({ kind: 'get' }),
+        () => ({ kind: 'set', value, ifPresent: true, keepTtl: true }),
+        () => ({ kind: 'set', value, ifAbsent: true }),
+        (ifVersion) => ({ kind: 'set', value, ifVersion }),
+        () => ({ kind: 'delete' }),
+        (ifVersion) => ({ kind: 'delete', ifVersion }),
+        () => ({ kind: 'touch', ttlMs: 7_200_000 }),
+        () => ({ kind: 'increment' }),
+      ];
+      const run = (call: (typeof calls)[number]) =>
+        expectLikePlain(async (key, version) => {
+          const result = await protocol.call({ ...call(version), key }, level);
+          return [result.status, result.value, result.counter];
+        });
+      await Promise.all(calls.map(run));
+      await expectLikePlain(async (key) =>
+        (await protocol.batch([{ kind: 'get', key }], level)).map(({ value }) => value),
+      );
+      await protocol.close();
+    });
+  });
+
+  it.each(['one', 'quorum'] as const)(
+    'judges the tags for native requests at %s',
+    async (level) => {
+      const socket = await RawSocket.connect(cluster.at(2).url);
+      for (const opcode of [OP_GET, OP_DELETE, OP_INCR])
+        await expectLikePlain(async (key) => {
+          const own = await RawSocket.connect(cluster.at(2).url);
+          const { status, body } = await own.request({
+            id: 1,
+            opcode,
+            key,
+            level: encodeLevel(level),
+          });
+          await own.close();
+          return [status, body];
+        });
+      // Whichever node has the key, a near cache must not get its value without the tags.
+      for (const key of Array.from({ length: 12 }, (_, n) => `native:${level}:${n}`)) {
+        await client.set(key, 'v', { tags: ['native'] });
+        const response = await socket.request({ ...get(1, key), level: encodeLevel(level) });
+        expect(response).toMatchObject({ status: STATUS.WRONG_TYPE, encoding: TYPE_TAGGED });
+      }
+      await socket.close();
+    },
+  );
+
+  it.each([
+    ...['GET K', 'MGET K other K', 'EXISTS K', 'TYPE K', 'STRLEN K', 'GETRANGE K 1 1', 'DEL K'],
+    ...['SET K v XX KEEPTTL GET', 'SET K v NX', 'APPEND K 0', 'INCR K', 'SETBIT K 7 1'],
+    ...['EXPIRE K 7200', 'PERSIST K', 'GETDEL K', 'LPUSH K a; DEL K', 'RENAME K {K}2; GET {K}2'],
+    ...['WATCH K; MULTI; INCR K; GET K; EXEC', "EVAL return(redis.call('GET',KEYS[1])) 1 K"],
+  ])('judges the tags for the Redis commands %s', async (lines) => {
+    await expectLikePlain(async (key) => {
+      const redis = await RespClient.connect(cluster.at(2).respPort);
+      const replies: string[] = [];
+      for (const line of lines.split('; '))
+        replies.push(await redis.raw(...line.split(' ').map((it) => it.replace(/\bK\b/, key))));
+      await redis.close();
+      return replies;
+    });
+  });
+
+  it('keeps the tags in a write that keeps the TTL', async () => {
+    const redis = await RespClient.connect(cluster.at(2).respPort);
+    const writes = [
+      (key: string) => other.set(key, '2', { ifPresent: true, keepTtl: true }),
+      (key: string) => other.set(key, '2', { ifPresent: true, tags: ['logout'] }),
+      (key: string) => other.incr(key),
+      (key: string) => redis.call('SET', key, '2', 'KEEPTTL'),
+      (key: string) => redis.call('SETRANGE', key, 0, '2'),
+      (key: string) => redis.call('INCR', key),
+    ];
+    const keys = writes.map((_, n) => `session:${n}`);
+    await client.setMany(
+      keys.map((key) => [key, '1']),
+      { ttl: '1h', tags: ['logout'] },
+    );
+    for (const [n, write] of writes.entries()) await write(keys[n] as string);
+    expect((await client.getMany(keys)).map(String)).toEqual(keys.map(() => '2'));
+    expect(await redis.call('DEL', 'orlop:tag:logout')).toBe(1);
+    expect((await client.getMany(keys)).filter(Boolean)).toEqual([]);
+    await redis.close();
+  });
+
+  it('lets no cache of a client keep an invalidated entry', async () => {
+    await using near = connect(cluster.at(2).url, { ...OPTIONS, level: 'one', nearCache: {} });
+    await client.set('cached', 'v', { tags: ['cached'] });
+    await waitFor(async () => {
+      expect(await near.get('cached')).toBe('v');
+      expect(near.nearCache?.hits).toBeGreaterThan(0);
+    });
+    await client.invalidateTags(['cached']);
+    await expect.poll(() => near.get('cached')).toBeUndefined();
+    await client.set('cached', 'v', { tags: ['cached'] });
+    for (const mode of [[], ['BCAST', 'PREFIX', 'cached']]) {
+      const redis = await RespClient.connect(cluster.at(2).respPort, 3);
+      await redis.call('CLIENT', 'TRACKING', 'ON', ...mode);
+      expect(await redis.raw('GET', 'cached')).toBe('$1\r\nv\r\n');
+      expect(String((await redis.read()).raw)).toMatch(/^>.*invalidate.*cached/s);
+      await redis.close();
+    }
+  });
+
+  it('describes a tagged entry, and the command line reads it', async () => {
+    await client.set('checked', 'secret', { tags: ['c'] });
+    const { httpUrl, url } = cluster.at(2);
+    const meta = await (await fetch(`${httpUrl}/v1/meta/checked`)).json();
+    expect(meta).toMatchObject({ type: 'tagged', tags: ['c'], invalidated_tags: [] });
+    expect((await orlop(['get', 'checked', '--url', url])).stdout).toContain('secret');
+  });
 });
 
-it.each(ADAPTERS.slice(1))('is refused, listed and invalidated over $name', async (adapter) => {
-  const key = `over:${adapter.name}`;
-  await client.set(key, 'secret', { tags: [key] });
-  const port = portOf(cluster.at(2), adapter);
-  const protocol = await adapter.connect({ host: '127.0.0.1', port });
-  const get = { kind: 'get', key } as const;
-  const outcomes = [await protocol.call(get), ...(await protocol.batch([get]))];
-  expect(outcomes).toMatchObject([{ status: 'WRONG_TYPE' }, { status: 'WRONG_TYPE' }]);
-  expect((await protocol.scan(key, 1000)).keys).toEqual([key]);
-  await protocol.call({ kind: 'touch', key, ttlMs: 3_600_000 });
-  expect(await client.get(key)).toBe('secret');
-  await protocol.call({ kind: 'delete', key: `orlop:tag:${key}` });
-  expect(await client.get(key)).toBeUndefined();
-  await protocol.close();
+describe('the key of a tag', () => {
+  const HOUR_MS = 3_600_000;
+  const hoursOf = async (tag: string): Promise<number> =>
+    Math.round(((await client.ttl(`orlop:tag:${tag}`)) ?? 0) / HOUR_MS);
+
+  it('expires after its entries, whoever writes or extends them', async () => {
+    const redis = await RespClient.connect(cluster.at(2).respPort);
+    const tags = ['lifetime'];
+    const load: Loader<string> = ({ setTtl }) => {
+      setTtl('81h');
+      return 'v';
+    };
+    const steps: [() => Promise<unknown>, number][] = [
+      [() => client.getOrSet('life:1', () => 'v', { ttl: '1s', tags }), 0],
+      [() => other.set('life:2', 'v', { ttl: '1h', tags }), 2],
+      [() => client.setMany([['life:3', 'v']], { ttl: '1s', tags }), 2],
+      [() => client.touch('life:2', '3h'), 6],
+      [() => redis.call('EXPIRE', 'life:2', 9 * 3600), 18],
+      [
+        async () =>
+          client.set('life:4', 'v', { ttl: '27h', tags: await client.snapshotTags(tags) }),
+        54,
+      ],
+      [() => client.getOrSet('life:5', load, { ttl: '1s', tags }), 162],
+      [() => redis.call('PERSIST', 'life:2'), Infinity],
+    ];
+    for (const [step, hours] of steps) {
+      await step();
+      expect(await hoursOf('lifetime'), String(step)).toBe(hours);
+    }
+    expect(await client.getMany(['life:2', 'life:4', 'life:5'])).toEqual(['v', 'v', 'v']);
+    await redis.close();
+  });
+
+  it('outlasts the longest of the entries that are written at once', async () => {
+    await client.set('first', 'v', { ttl: '1s', tags: ['contended'] });
+    const write = (hours: number) =>
+      (hours % 2 ? client : other).set(`${hours}h`, 'v', { ttl: `${hours}h`, tags: ['contended'] });
+    await Promise.all([1, 40, 3, 1000, 9, 100, 2].map(write));
+    expect(await hoursOf('contended')).toBeGreaterThanOrEqual(1000);
+  });
+});
+
+describe('a lease', () => {
+  const rest = (method: string, path: string, body?: string, lease?: string | null) =>
+    fetch(`${cluster.at(0).httpUrl}/v1/leases/${path}`, {
+      method,
+      body: body ?? null,
+      headers: { 'content-type': 'application/json', ...(lease && { 'if-match': lease }) },
+    });
+
+  it('is shared by REST, gRPC and getOrSet, and replaces an invalidated entry', async () => {
+    const grpc = new GrpcClient(`127.0.0.1:${cluster.at(1).grpcPort}`);
+    const key = Buffer.from('leased');
+    const acquire = (wait = false) =>
+      grpc.call('Cache/AcquireLease', { key, wait, ttl_ms: 60_000 });
+    await client.set('leased', 'old', { tags: ['leased'] });
+    expect(`${(await acquire()).item?.value?.data}`).toBe('old');
+    await client.invalidateTags(['leased']);
+    const { granted, lease } = await acquire();
+    expect([granted, (await acquire()).granted]).toEqual([true, false]);
+    expect((await rest('POST', 'leased', '{"wait": true}')).status).toBe(412);
+    const waiters = [
+      rest('POST', 'leased', '{"wait": true}').then((reply) => reply.text()),
+      acquire(true).then(({ item }) => `${item?.value?.data}`),
+      client.getOrSet('leased', () => 'not loaded'),
+    ];
+    const value = { data: Buffer.from('new'), encoding: 'ENCODING_TEXT' };
+    const applies = async (method: string): Promise<boolean> =>
+      (await grpc.call(`Cache/${method}Lease`, { key, lease, value, ttl_ms: 60_000 })).applied;
+    expect(await applies('Fill')).toBe(true);
+    expect(await Promise.all(waiters)).toEqual(['new', 'new', 'new']);
+    expect(await Promise.all(['Fill', 'Renew', 'Release'].map(applies))).toEqual([
+      false,
+      false,
+      false,
+    ]);
+    expect(await client.ttl('leased')).toBeLessThanOrEqual(60_000);
+    await client.del('leased');
+    const second = { key, lease: (await acquire()).lease };
+    for (const method of ['Renew', 'Release'])
+      expect((await grpc.call(`Cache/${method}Lease`, second)).applied).toBe(true);
+    expect((await acquire()).granted).toBe(true);
+    grpc.close();
+  });
+
+  it('over REST is renewed, released, and voided by a delete', async () => {
+    const acquire = async (): Promise<string | null> => {
+      const reply = await rest('POST', 'voided', '{"ttl_ms": 60000}');
+      expect([reply.status, reply.headers.get('orlop-ttl-ms')]).toEqual([201, '60000']);
+      return reply.headers.get('etag');
+    };
+    const first = await acquire();
+    expect((await rest('PATCH', 'voided?ttl=1m', undefined, first)).status).toBe(204);
+    expect((await rest('DELETE', 'voided', undefined, first)).status).toBe(204);
+    const second = await acquire();
+    await client.del('voided');
+    expect((await rest('PUT', 'voided', '1', second)).status).toBe(412);
+    expect((await rest('PUT', 'voided', '1')).status).toBe(400);
+    expect((await rest('POST', 'voided', '{}', second)).status).toBe(400);
+    expect((await rest('POST', 'voided', '{"ttl_ms": 3600001}')).status).toBe(400);
+    expect(await client.has('voided')).toBe(false);
+  });
 });
 
 it('keeps valid entries valid and others invalid through backup and restore', async () => {
@@ -386,7 +601,8 @@ it('needs access to the keys of its tags', async () => {
 
     await using other = connect(server.url, { token: keyOf('untagged') });
     const refusal = { code: 'FORBIDDEN', message: expect.stringContaining('orlop:tag:') };
-    await expect(other.get('shop:1')).rejects.toMatchObject(refusal);
+    expect(await other.get('shop:1')).toBe(1);
+    await expect(other.get('shop:1', { tags: ['shop:all'] })).rejects.toMatchObject(refusal);
     await expect(other.set('shop:3', 3, { tags: ['shop:all'] })).rejects.toMatchObject(refusal);
     await expect(other.invalidateTags(['shop:all'])).rejects.toMatchObject(refusal);
     await expect(other.get('bank:1', { tags: [] })).rejects.not.toMatchObject(refusal);

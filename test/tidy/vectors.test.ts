@@ -10,7 +10,7 @@ import { bytesOf, fieldOf, vectorsOf } from '../unit/protocol/support/vectors.js
 import { sourceAt } from './support/sources.js';
 import { nodesOf } from './support/syntax.js';
 
-const MAX_WORDS = 4000;
+const MAX_WORDS = 5800;
 const BITS = [...Array(16).keys()];
 const clientPage = sourceAt('docs/reference/wire.md').text;
 

@@ -10,10 +10,10 @@ import {
   LONG_DOUBLE_TEXT_MAX, LongDouble, PARSED, add, isInfinite, isLess, largestFinite, negate,
   parseLongDouble, parseResult, writeLongDouble, zero,
 } from "../floats";
-import { READ, exists, expiryMs, kind, length, notifyExpiry, put, value } from "../keyspace";
+import { READ, exists, expiryMs, notifyExpiry, put } from "../keyspace";
 import { argumentAt, argumentCount, argumentLength } from "../parser";
 import { fail, replyArray, replyBulk, replyDoubleText, replyInteger } from "../reply";
-import { openString } from "../stringValue";
+import { openString, stringKind, stringLength, stringValue, updateString } from "../stringValue";
 import { AS_INCR, GROWS, ONE_KEY, WRITES, command } from "../table";
 import { W_TEXT } from "../workspace";
 import { TIME_OPTIONS, parseExpiry } from "./expiry";
@@ -64,24 +64,24 @@ export function addFloats(a: LongDouble, b: LongDouble): u32 {
 
 /** As in the native INCR, a serialized value is no number: MessagePack's 49 is the byte of "1". */
 function openNumber(message: string): bool {
-  if (openString(1, READ) && (kind > ENCODING_UTF8 || length() > LONG_DOUBLE_TEXT_MAX)) {
-    fail(message);
-  }
+  openString(1, READ);
+  if (stringKind > ENCODING_UTF8 || stringLength() > LONG_DOUBLE_TEXT_MAX) fail(message);
   return exists;
 }
 
 function storedInteger(): i64 {
-  return openNumber(NOT_AN_INTEGER) ? integerIn(value(), length(), NOT_AN_INTEGER) : 0;
+  return openNumber(NOT_AN_INTEGER) ? integerIn(stringValue(), stringLength(), NOT_AN_INTEGER) : 0;
 }
 
 function storedFloat(): LongDouble {
-  return openNumber(NOT_A_FLOAT) ? floatIn(value(), length(), NOT_A_FLOAT) : zero();
+  return openNumber(NOT_A_FLOAT) ? floatIn(stringValue(), stringLength(), NOT_A_FLOAT) : zero();
 }
 
 /** The encoding is that of the native INCR, so that it does not matter which of them ran. */
 function putText(event: string, bytes: u32, expiry: u64): void {
   nameEvent(event);
-  put(ENCODING_UTF8, workspace + W_TEXT, bytes, expiry);
+  if (expiry == expiryMs) updateString(ENCODING_UTF8, workspace + W_TEXT, bytes);
+  else put(ENCODING_UTF8, workspace + W_TEXT, bytes, expiry);
 }
 
 function increment(delta: i64): void {

@@ -5,10 +5,10 @@ import {
   addElement, countRegisters, countSketch, mergeInto, newRegisters, openEmptySketch, openSketch,
   packDense, packSparse, sketchAt, sketchBytes, storeCount,
 } from "../hyperLogLog";
-import { AGAIN, READ, WRITE, exists, expiryMs, open, put } from "../keyspace";
+import { AGAIN, READ, WRITE, exists, open } from "../keyspace";
 import { argumentAt, argumentCount, argumentLength } from "../parser";
 import { replyInteger, replyOk } from "../reply";
-import { openString, stringLength, stringValue } from "../stringValue";
+import { openString, stringLength, stringValue, updateString } from "../stringValue";
 import {
   ADDS, ALL_KEYS, LOOKS_UP, ONE_KEY, OPENS_ONCE, READS, beginGroup, command,
 } from "../table";
@@ -25,7 +25,7 @@ function openHyperLogLog(n: u32, access: u32): bool {
 function putSketch(): void {
   storeCount();
   nameEvent("pfadd");
-  put(ENCODING_RAW, sketchAt, sketchBytes, expiryMs);
+  updateString(ENCODING_RAW, sketchAt, sketchBytes);
 }
 
 /** Returns the registers of the union of all keys. */

@@ -4,6 +4,7 @@ import { parseNumber } from "../../base/decimal";
 import { packedBytesMax } from "../../base/layout";
 import {
   TYPE_EXPIRING_HASH, TYPE_HASH, TYPE_LIST, TYPE_MASK, TYPE_SET, TYPE_SORTED_SET, TYPE_STREAM,
+  TYPE_TAGGED,
 } from "../../base/wire";
 import { EVENTS_GENERIC } from "../../table/events";
 import { SYNTAX_ERROR, areSameArguments, integerArgument, isWord } from "../arguments";
@@ -46,7 +47,8 @@ function countExisting(): void {
 /** A type that Redis lacks, such as siblings, is `orlop`. */
 function typeName(): string {
   switch (kind & TYPE_MASK) {
-    case 0: return "+string\r\n";
+    case 0:
+    case TYPE_TAGGED: return "+string\r\n";
     case TYPE_EXPIRING_HASH:
     case TYPE_HASH: return "+hash\r\n";
     case TYPE_LIST: return "+list\r\n";

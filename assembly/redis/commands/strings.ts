@@ -1,6 +1,6 @@
 /** The commands on strings, except counters. A plain item of any encoding reads as its data. */
 import { copyVectors } from "../../base/bytes";
-import { ENCODING_GZIP, ENCODING_RAW, TYPE_MASK } from "../../base/wire";
+import { ENCODING_GZIP, ENCODING_RAW } from "../../base/wire";
 import { nowMs } from "../../memory/version";
 import { EVENTS_GENERIC } from "../../table/events";
 import { scratchAt } from "../../commands/response";
@@ -10,14 +10,15 @@ import {
 import { chargeBytes, workspace } from "../context";
 import { nameEvent, notify } from "../events";
 import {
-  NO_MISS, READ, WRITE, WRONG_TYPE, exists, expire, expiryMs, isPatchable, kind, notifyExpiry, open,
-  put, putPatch, remove, selectKey,
+  NO_MISS, READ, WRITE, WRONG_TYPE, exists, expire, expiryMs, isPatchable, notifyExpiry, open, put,
+  putPatch, remove, selectKey,
 } from "../keyspace";
 import { valueBytesLimit } from "../limits";
 import { argumentAt, argumentCount, argumentLength } from "../parser";
 import { fail, replyArray, replyBulk, replyInteger, replyNull, replyOk } from "../reply";
 import {
-  openString, replyString, stringLength, stringPart, stringValue, viewAsString,
+  openString, replyString, stringKind, stringLength, stringPart, stringValue, updateString,
+  viewAsString,
 } from "../stringValue";
 import {
   ADDS, ALL_KEYS, AS_DELETE, AS_TOUCH, COUNTED_KEYS_WITH_VALUES, IS_BLIND, KEYS_WITH_VALUES,
@@ -68,7 +69,7 @@ export let isPatch: bool = false;
  * that it has written before, or many small edits would take quadratic time.
  */
 export function editableString(from: u32, to: u32): u32 {
-  if (exists && (kind & ENCODING_GZIP) != 0) fail("WRONGTYPE A compressed value cannot be edited");
+  if (stringKind & ENCODING_GZIP) fail("WRONGTYPE A compressed value cannot be edited");
   const at = stringValue();
   const bytes = stringLength();
   isPatch = isPatchable(max<u32>(bytes, to));
@@ -83,7 +84,7 @@ export function editableString(from: u32, to: u32): u32 {
 
 export function putEdited(): void {
   if (isPatch) putPatch(editedFrom, editedTo);
-  else put(ENCODING_RAW, scratchAt(), editedTo, expiryMs);
+  else updateString(ENCODING_RAW, scratchAt(), editedTo);
 }
 
 function putArgument(n: u32, expiry: u64): void {
@@ -148,10 +149,14 @@ function hasPresence(n: u32): bool {
   return (options & (NX | XX)) == 0 || open(n, WRITE) == ((options & XX) != 0);
 }
 
-/** Sets key `n` to argument `from`, with the expiry that it has if the options say so. */
+/** Sets key `n` to argument `from`, with its expiry and tags if the options say so. */
 function setString(n: u32, from: u32, expiry: u64): void {
   if ((options & KEEPTTL) == 0) selectKey(n, WRITE);
-  else if (open(n, WRITE)) expiry = expiryMs;
+  else if (open(n, WRITE)) {
+    nameEvent("set");
+    updateString(ENCODING_RAW, argumentAt(from), argumentLength(from));
+    return;
+  }
   putArgument(from, expiry);
 }
 
@@ -205,7 +210,7 @@ function delEx(): void {
   if (argumentCount != 2 && argumentCount != 4) failArity();
   let isRemoved = open(1, argumentCount == 4 ? READ : WRITE);
   if (isRemoved && argumentCount == 4) {
-    if (kind & TYPE_MASK) fail("ERR Key should be of string type if conditions are specified");
+    if (!viewAsString()) fail("ERR Key should be of string type if conditions are specified");
     const comparison = optionBit(2, OPTIONS) & COMPARISONS;
     if (comparison == 0) fail("ERR Invalid condition. Use IFEQ, IFNE, IFDEQ, or IFDNE");
     isRemoved = satisfies(comparison, 3);

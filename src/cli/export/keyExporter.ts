@@ -5,6 +5,7 @@ import { zlibGzip } from '../../base/zlibGzip.js';
 import { packedFormOf } from '../../protocol/collections.js';
 import { MAX_UNCOMPRESSED_BYTES, uncompressedLength } from '../../protocol/compression.js';
 import { SECTION } from '../../protocol/streams.js';
+import { decodeTaggedEntry } from '../../protocol/taggedEntry.js';
 import { typedValueOf } from '../../protocol/typedValue.js';
 import { ENCODING_GZIP, TYPE_MASK, TYPE_SIBLINGS, TYPE_TAGGED } from '../../protocol/wire.js';
 import {
@@ -41,6 +42,13 @@ function reasonOf(error: unknown): string {
   return known[1];
 }
 
+/** A tagged entry that has no tags becomes its inner value. */
+function withoutStalePeriod(item: Item): Item {
+  const entry = item.fields.encoding === TYPE_TAGGED ? decodeTaggedEntry(item.value) : undefined;
+  if (entry === undefined || entry.tags.size > 0) return item;
+  return { ...item, value: entry.value, fields: { ...item.fields, encoding: entry.encoding } };
+}
+
 /** Redis stores no encoding, so a string is only its serializer's output. */
 function withPlainValue(item: Item): Item {
   const { encoding } = item.fields;
@@ -58,7 +66,11 @@ function withoutTimes(member: string, value: string): string {
 }
 
 export function isExportOf(copy: SourceItem, item: Item): boolean {
-  return isSameValue(copy, withPlainValue(item), copy.type === 'stream' ? withoutTimes : undefined);
+  return isSameValue(
+    copy,
+    withPlainValue(withoutStalePeriod(item)),
+    copy.type === 'stream' ? withoutTimes : undefined,
+  );
 }
 
 export class KeyExporter {
@@ -100,7 +112,8 @@ export class KeyExporter {
   }
 
   /** Resolves to the reason why the item was skipped, if it was. */
-  async #copyItem(redis: RedisSource, key: Buffer, item: Item): Promise<string | undefined> {
+  async #copyItem(redis: RedisSource, key: Buffer, stored: Item): Promise<string | undefined> {
+    const item = withoutStalePeriod(stored);
     const { encoding } = item.fields;
     if (item.isChanging) return 'too large to be read while they change';
     if (encoding === TYPE_SIBLINGS) return 'with siblings, which Redis cannot hold';

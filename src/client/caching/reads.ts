@@ -10,7 +10,7 @@ import { CALL_OPTIONS } from '../../protocol/requestBuilders.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { readTtl } from '../../protocol/results.js';
 import { checkTags } from '../../protocol/taggedEntry.js';
-import { TYPE_TAGGED } from '../../protocol/wire.js';
+import { RESPONSE_TAGGED, TYPE_TAGGED } from '../../protocol/wire.js';
 import type { ReadResult } from '../calls/singleCall.js';
 import type { CallOptions } from '../options.js';
 import { adopted, type GetOptions, mayBeTagged, type Tags } from './tags.js';
@@ -50,10 +50,11 @@ export class Reads {
         : this.#counters.countRead(this.#codec.readGetWithMeta<T>(response));
   }
 
-  /** The tags of an entry are in its value, so that is read too. */
+  /** Unless the node has judged the tags of an entry, its value is read too, which has them. */
   ttlReader(options?: CallOptions): ReadResult<number | undefined> {
     return (response, request) => {
-      if (response.encoding !== TYPE_TAGGED) return readTtl(response);
+      const isJudged = response.encoding !== TYPE_TAGGED || response.flags & RESPONSE_TAGGED;
+      if (isJudged) return readTtl(response);
       const found = this.#tags.find(request?.key as Key, [], options);
       return adopted(found.then((item) => item && (item.ttlMs ?? Infinity)));
     };

@@ -6,21 +6,20 @@
  *
  * A node can evict any record of an invalidation, so storing its time would revive stale entries.
  * An index from tags to keys would make invalidation linear, and be one large value that every
- * write changes. The client checks the tokens, because a tag and its entries are on different
- * nodes. A tagged entry has its own item type, so that the other protocols can refuse it. A tag has
- * no TTL, because the write that extends it could overtake an invalidation.
+ * write changes. The rules for tokens are in `protocol/tagKeys.ts`. A node applies them to every
+ * request that does not ask for an entry with its tags. This client does ask where it needs the
+ * tags: for a near cache, for a load, and for a call that names them.
  *
  * A tag that a loader adds has no token from before the load. So every delete of a tag's key raises
  * the version floor of its hash, and the node reports for how long the tag has been intact. The
  * client compares that with the time since the load began, and no two clocks are compared.
  */
 import { ignore } from '../../base/ignore.js';
-import { memoize } from '../../base/memoize.js';
 import { rejectOnThrow, withResolvers } from '../../base/promises.js';
 import type { SlotTable } from '../../base/slotTable.js';
 import type { TagStore } from '../../loading/deps.js';
 import { entryRequest, NO_TAGS, readEntry } from '../../loading/entry.js';
-import type { Key, Meta, SetOptions } from '../../protocol/apiTypes.js';
+import type { Key, Meta } from '../../protocol/apiTypes.js';
 import { signalOf } from '../../protocol/arguments.js';
 import { toBase64Url } from '../../protocol/base64Url.js';
 import {
@@ -30,14 +29,9 @@ import {
   ValueError,
 } from '../../protocol/errors.js';
 import type { Request } from '../../protocol/request.js';
-import {
-  checkCallOptions,
-  delRequest,
-  getRequest,
-  setRequest,
-} from '../../protocol/requestBuilders.js';
+import { checkCallOptions, delRequest, setRequest } from '../../protocol/requestBuilders.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
-import { readApplied, readExists } from '../../protocol/results.js';
+import { readApplied } from '../../protocol/results.js';
 import { STATUS } from '../../protocol/status.js';
 import {
   checkTags,
@@ -47,8 +41,19 @@ import {
   type TagSnapshot,
   TOKEN_LENGTH,
 } from '../../protocol/taggedEntry.js';
-import { readText } from '../../protocol/text.js';
-import { FLAG_NO_VALUE, FLAG_WITH_AGE, TYPE_TAGGED } from '../../protocol/wire.js';
+import {
+  extendTag,
+  hasTokens,
+  keyOfTag,
+  outlasts,
+  readTagKey,
+  readToken,
+  type TagKey,
+  type Tokens,
+  tokenRequest,
+  ttlOfTag,
+} from '../../protocol/tagKeys.js';
+import { FLAG_NO_VALUE, FLAG_WITH_AGE, FLAG_WITH_META } from '../../protocol/wire.js';
 import type { ReadResult } from '../calls/singleCall.js';
 import { CachedResponse } from '../nearCache/entry.js';
 import type { NearCache } from '../nearCache/nearCache.js';
@@ -69,7 +74,8 @@ export interface GetOptions extends CallOptions {
 export interface TagOptions {
   /**
    * At most 255 tags; `invalidateTags` of any of them turns the entry into a miss. Given a result
-   * of `snapshotTags`, an invalidation since then counts too. Excludes `ifAbsent` and `ifPresent`.
+   * of `snapshotTags`, an invalidation since then counts too. Without it, a write drops the
+   * tags of the entry that it replaces, unless it has `keepTtl`.
    */
   readonly tags?: readonly string[] | TagSnapshot | undefined;
 }
@@ -109,22 +115,11 @@ class Steps {
   }
 }
 
-/** In the order of their tags; undefined for a tag without a key. */
-type Tokens = readonly (string | undefined)[];
-
 /** The node's clock counts whole milliseconds. */
 const CLOCK_STEP_MS = 1;
-
-/** A new concatenation would have to be flattened for each request. */
-const keyOf = memoize((tag: string): string => TAG_KEY_PREFIX + tag);
-
-/** Its encoding tells the node not to count it as a hit or a miss. */
-function tokenRequest(tag: string, flags = 0): Request {
-  const request = getRequest(keyOf(tag), false);
-  request.flags = flags;
-  request.encoding = TYPE_TAGGED;
-  return request;
-}
+/** A result of `snapshotTags` can be used for this long, and a load's tokens likewise. */
+const SNAPSHOT_MS = 30 * 60_000;
+const MAX_REMEMBERED = 10_000;
 
 /** Makes the node count a miss instead of the hit that it has counted for an invalid entry. */
 function missRequest(key: Key): Request {
@@ -166,14 +161,6 @@ function allForTags<T>(requests: readonly Promise<T>[]): Promise<T[]> {
 const fromNode = (options?: CallOptions): CallOptions =>
   changeOptions(options, { nearCache: false });
 
-function bodyText(response: ResponseReader): string {
-  return readText(response.bytes, response.bodyAt, response.bodyEnd);
-}
-
-function readToken(response: ResponseReader): string | undefined {
-  return readExists(response) ? bodyText(response) : undefined;
-}
-
 interface AgedToken {
   readonly token: string;
   /** For this long the tag has not been invalidated. */
@@ -213,11 +200,6 @@ export const mayBeTagged = (response: ResponseReader): boolean =>
 /** A reader may return a promise, which the promise of its call adopts. */
 export const adopted = <T>(result: Promise<T>): T => result as T;
 
-/** Whether the entry has each of `tags`, with the token that `tokens` has at the same index. */
-function hasTokens(entry: TagSnapshot, tags: readonly string[], tokens: Tokens): boolean {
-  return tags.every((tag, at) => tokens[at] !== undefined && entry.get(tag) === tokens[at]);
-}
-
 /** True also for `tags: undefined`, which the request builders would refuse as unknown. */
 export function hasTags<T extends object>(options: T | undefined): options is T {
   return typeof options === 'object' && options !== null && 'tags' in options;
@@ -230,10 +212,14 @@ export class Tags implements TagStore {
   readonly #tokenReads = new Map<string, Promise<string>>();
   readonly #ageReads = new Map<string, Promise<AgedToken | undefined>>();
   readonly #unsentReads: UnsentReads<string | undefined>;
+  readonly #unsentKeyReads: UnsentReads<TagKey | undefined>;
+  /** By token: until when its key lasts at least, on the monotonic clock. */
+  readonly #endsMs = new Map<string, number>();
 
   constructor(deps: TagsDeps) {
     this.#deps = deps;
     this.#unsentReads = new UnsentReads(deps.readOrder);
+    this.#unsentKeyReads = new UnsentReads(deps.readOrder);
   }
 
   #begin(options: CallOptions | undefined): Steps {
@@ -281,36 +267,57 @@ export class Tags implements TagStore {
     return hasTokens(tags, names, await this.#read(names, this.#begin(fromNode(options))));
   }
 
-  /** Only a near cache makes a difference to `read`, so without one a call can join another's. */
   #read(tags: readonly string[], steps: Steps, read = readToken): Promise<Tokens> {
+    const send = (tag: string) => steps.send(tokenRequest(tag), read);
+    return this.#share(this.#unsentReads, tags, steps, send);
+  }
+
+  #readKeys(tags: readonly string[], steps: Steps): Promise<(TagKey | undefined)[]> {
+    const send = (tag: string) => steps.send(tokenRequest(tag, FLAG_WITH_META), readTagKey);
+    return this.#share(this.#unsentKeyReads, tags, steps, send);
+  }
+
+  /** Only a near cache makes a difference to `send`, so without one a call can join another's. */
+  #share<T>(
+    unsent: UnsentReads<T>,
+    tags: readonly string[],
+    steps: Steps,
+    send: (tag: string) => Promise<T>,
+  ): Promise<T[]> {
     const { near, mayShareReads } = this.#deps;
     const { options, deadlineMs } = steps;
-    const send = (tag: string) => steps.send(tokenRequest(tag), read);
     const isAlone = near !== undefined || options?.signal !== undefined || !mayShareReads();
-    const join = (tag: string) => this.#unsentReads.join(tag, options?.level, deadlineMs, send);
+    const join = (tag: string) => unsent.join(tag, options?.level, deadlineMs, send);
     return allForTags(tags.map(isAlone ? send : join));
   }
 
   /** Reads the tokens of `tags`, and creates those that are missing. */
-  snapshot(tags: readonly string[], options?: CallOptions): Promise<TagSnapshot> {
+  snapshot(
+    tags: readonly string[],
+    options?: CallOptions,
+    ttlMs = SNAPSHOT_MS,
+  ): Promise<TagSnapshot> {
     return rejectOnThrow(() => {
       checkCallOptions(options);
-      return this.#snapshot(checkTags(tags), this.#begin(fromNode(options)));
+      return this.#snapshot(checkTags(tags), ttlMs, this.#begin(fromNode(options)));
     });
   }
 
-  async #snapshot(tags: readonly string[], steps: Steps): Promise<TagSnapshot> {
+  /** The tags then outlast an entry with `ttlMs`. */
+  async #snapshot(tags: readonly string[], ttlMs: number, steps: Steps): Promise<TagSnapshot> {
     const { pendingSnapshots } = this.#deps;
     const intact = new Set(tags);
     const slot = pendingSnapshots.add(intact);
     try {
-      const found = await this.#read(tags, steps);
-      const create = (tag: string): string | Promise<string> =>
+      const found = await this.#readKeys(tags, steps);
+      const tokenOf = (tag: string, at: number): string | Promise<string> => {
+        const key = found[at];
+        if (key !== undefined) return this.#extend(tag, key, ttlMs, steps);
         // A token that was created now would outlast the later invalidation.
-        intact.has(tag) ? this.#create(tag, steps) : this.#newToken();
-      const tokens = found.includes(undefined)
-        ? await Promise.all(tags.map((tag, at) => found[at] ?? create(tag)))
-        : found;
+        return intact.has(tag) ? this.#create(tag, ttlMs, steps) : this.#newToken();
+      };
+      const due = tags.map(tokenOf);
+      const tokens = due.every((it) => typeof it === 'string') ? due : await Promise.all(due);
       const snapshot = new Map<string, string>();
       for (const [at, tag] of tags.entries()) snapshot.set(tag, checkToken(tokens[at] as string));
       return snapshot;
@@ -319,9 +326,43 @@ export class Tags implements TagStore {
     }
   }
 
-  async snapshotBeforeLoad(tags: readonly string[], options: CallOptions): Promise<TagSnapshot> {
+  /** Returns the key's token, at once if the key outlasts an entry with `ttlMs` already. */
+  #extend(tag: string, key: TagKey, ttlMs: number, steps: Steps): string | Promise<string> {
+    const { token } = key;
+    if (!isToken(token) || outlasts(key.ttlMs, ttlMs)) return this.#remember(key);
+    // Sent again, it finds another version, and so that it is needless.
+    const send = (request: Request) => steps.send(request, readTagKey, true);
+    const done = (latest?: TagKey) => (latest?.token === token ? this.#remember(latest) : token);
+    return extendTag(tag, key, ttlMs, send).then(done, rethrowTagError);
+  }
+
+  #remember({ token, ttlMs }: Pick<TagKey, 'token' | 'ttlMs'>): string {
+    if (this.#endsMs.size === MAX_REMEMBERED) this.#endsMs.clear();
+    this.#endsMs.set(token, this.#deps.context.clock.monotonicMs() + ttlMs);
+    return token;
+  }
+
+  keep(tags: TagSnapshot, ttlMs: number, options: CallOptions): Promise<unknown> | undefined {
+    const nowMs = this.#deps.context.clock.monotonicMs();
+    const names: string[] = [];
+    for (const [tag, token] of tags)
+      if (!outlasts((this.#endsMs.get(token) ?? nowMs) - nowMs, ttlMs)) names.push(tag);
+    if (names.length === 0) return undefined;
+    const steps = this.#begin(fromNode(options));
+    const extend = (key: TagKey | undefined, at: number): unknown => {
+      const tag = names[at] as string;
+      return key && key.token === tags.get(tag) && this.#extend(tag, key, ttlMs, steps);
+    };
+    return this.#readKeys(names, steps).then((keys) => Promise.all(keys.map(extend)));
+  }
+
+  async snapshotBeforeLoad(
+    tags: readonly string[],
+    ttlMs: number,
+    options: CallOptions,
+  ): Promise<TagSnapshot> {
     const entries = tags.map(async (tag) => {
-      const read = async () => (await this.snapshot([tag], options)).get(tag) as string;
+      const read = async () => (await this.snapshot([tag], options, ttlMs)).get(tag) as string;
       return [tag, await joinRead(this.#tokenReads, tag, read)] as const;
     });
     return new Map(await Promise.all(entries));
@@ -334,6 +375,7 @@ export class Tags implements TagStore {
   async snapshotAt(
     sinceMs: number,
     tags: readonly string[],
+    ttlMs: number,
     options: CallOptions,
   ): Promise<TagSnapshot> {
     // Only one node's own response has the age.
@@ -343,7 +385,7 @@ export class Tags implements TagStore {
       steps.send(tokenRequest(tag, FLAG_WITH_AGE), readAgedToken).catch(rethrowTagError);
     const entries = tags.map(async (tag) => {
       const readOrCreate = async () =>
-        (await read(tag)) ?? this.#create(tag, create).then(() => read(tag));
+        (await read(tag)) ?? this.#create(tag, ttlMs, create).then(() => read(tag));
       const found = await joinRead(this.#ageReads, tag, readOrCreate);
       const elapsedMs = this.#deps.context.clock.monotonicMs() - sinceMs;
       const isIntact = found !== undefined && found.ageMs > elapsedMs + CLOCK_STEP_MS;
@@ -356,11 +398,14 @@ export class Tags implements TagStore {
     return toBase64Url(this.#deps.context.random.bytes((TOKEN_LENGTH * 3) / 4));
   }
 
-  #create(tag: string, steps: Steps): Promise<string> {
+  #create(tag: string, ttlMs: number, steps: Steps): Promise<string> {
     const token = this.#newToken();
-    const request = setRequest(keyOf(tag), token, { ifAbsent: true, returnOld: true });
+    const options = { ttl: ttlOfTag(ttlMs), ifAbsent: true, returnOld: true };
+    const request = setRequest(keyOfTag(tag), token, options, true);
     const read = (response: ResponseReader): string =>
-      readApplied(response) ? token : bodyText(response);
+      readApplied(response)
+        ? this.#remember({ token, ttlMs: response.ttlMs() ?? Infinity })
+        : (this.#extend(tag, readTagKey(response) as TagKey, ttlMs, steps) as string);
     // Sent again, it could bring back a token that was used and invalidated in between.
     return steps.send(request, read, false).catch(rethrowTagError);
   }
@@ -368,15 +413,15 @@ export class Tags implements TagStore {
   /** The tokens for the `tags` option of a write, at once if they need no request. Throws. */
   tokensForWrite(
     tags: TagOptions['tags'] = [],
-    options: SetOptions & CallOptions,
+    ttlMs: number,
+    options: CallOptions,
   ): TagSnapshot | Promise<TagSnapshot> {
-    // For a node, an invalidated entry still exists.
-    if (options.ifAbsent || options.ifPresent)
-      throw new InvalidArgumentError('tags cannot be combined with ifAbsent or ifPresent');
     signalOf(options);
-    if (tags instanceof Map) return checkSnapshot(tags);
+    if (tags instanceof Map)
+      return this.keep(checkSnapshot(tags), ttlMs, options)?.then(() => tags) ?? tags;
     const names = checkTags(tags as readonly string[]);
-    return names.length === 0 ? NO_TAGS : this.#snapshot(names, this.#begin(fromNode(options)));
+    if (names.length === 0) return NO_TAGS;
+    return this.#snapshot(names, ttlMs, this.#begin(fromNode(options)));
   }
 
   async invalidate(tags: readonly string[], options?: CallOptions): Promise<void> {
@@ -388,7 +433,7 @@ export class Tags implements TagStore {
       for (const intact of pendingSnapshots) for (const name of names) intact.delete(name);
     // A repeated delete causes at most a few more misses.
     const retry = options?.retryWrites ?? true;
-    const deletes = names.map((tag) => steps.send(delRequest(keyOf(tag)), readApplied, retry));
+    const deletes = names.map((tag) => steps.send(delRequest(keyOfTag(tag)), readApplied, retry));
     await allForTags(deletes);
   }
 }

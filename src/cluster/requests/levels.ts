@@ -10,10 +10,12 @@
  * A read of several owners starts after the session's earlier local requests have run.
  */
 
+import { databaseOf } from '../../base/databases.js';
 import { invariant } from '../../base/invariant.js';
 import type { MemoryReservation } from '../../pipeline/sessions/memoryBudget.js';
 import { responseWithId } from '../../pipeline/stages/responses.js';
 import { isCall } from '../../protocol/commands.js';
+import { encodeLevel } from '../../protocol/consistencyLevel.js';
 import { FIRST_ERROR, STATUS } from '../../protocol/status.js';
 import { FLAG_NO_VALUE, FLAG_WITH_META, ID_AT, RESPONSE_STATUS_AT } from '../../protocol/wire.js';
 import { isLevelMet } from '../replication/consistencyLevel.js';
@@ -245,7 +247,9 @@ export class Levels {
     invariant(request.followsLocalRequests, 'a quorum read follows earlier local requests');
     const { id, key, flags, type, level, deadlineMs } = request;
     const reservation = request.reservation as MemoryReservation;
-    const read = { key, flags, type, level, reservation, ...from };
+    const judge: QuorumReadRequest['judge'] = (tags) =>
+      this.#deps.tagJudge.judge(tags, { database: databaseOf(key), level: encodeLevel(level) });
+    const read = { key, flags, type, level, reservation, judge, ...from };
     readFromOwners(this.#deps, read, deadlineMs, (response) => {
       if (response === undefined || !isValid()) this.#deps.resume(request);
       else if (response[RESPONSE_STATUS_AT] === STATUS.UNAVAILABLE) this.onTooFewOwners(request);

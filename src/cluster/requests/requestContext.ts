@@ -19,6 +19,7 @@ export interface RequestContext
   /** Executes a frame on this node, bypassing the request stages. */
   readonly submit: (session: Session, frame: Uint8Array) => void;
   readonly deliver: (session: Session, responses: Uint8Array) => void;
+  readonly tagJudge: Pick<Pipeline['tagJudge'], 'judge'>;
   /** See `Lane.mayHaveEvicted`. */
   readonly mayHaveEvicted: (key: Uint8Array) => boolean;
 }

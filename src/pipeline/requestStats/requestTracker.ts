@@ -27,12 +27,14 @@ import {
   OP_LEASE,
   OP_LOCK,
   OP_SET,
+  OP_TOUCH,
   REQUEST_ENCODING_AT,
   REQUEST_FLAGS_AT,
   REQUEST_HEADER_BYTES,
   REQUEST_NAMESPACE_AT,
   REQUEST_OPCODE_AT,
   RESPONSE_READ_ONLY,
+  RESPONSE_TAGGED,
   TYPE_TAGGED,
 } from '../../protocol/wire.js';
 import type { MessageSummary } from '../../store/lane.js';
@@ -222,7 +224,7 @@ export class RequestTracker implements InboxClient {
   #count(series: Series): boolean {
     const { opcode, database } = request;
     let outcome = outcomeOf(response.status, opcode === OP_GET && !request.isInspection);
-    if (opcode <= OP_SET && this.#checksTags && this.#isTagStep(series, outcome)) return false;
+    if (opcode <= OP_TOUCH && this.#checksTags && this.#isTagStep(series, outcome)) return false;
     if (isCall(opcode) && response.status === STATUS.OK) {
       series.countLookups(database, hitsOf(response), missesOf(response));
       const hasReply = response.bodyAt < response.bodyEnd;
@@ -234,15 +236,17 @@ export class RequestTracker implements InboxClient {
 
   /**
    * Whether the current request only prepares or checks a request for a tagged entry, which is
-   * counted for all of them. See "Tagged entries" in `docs/internals/formats.md`.
+   * counted for all of them. See "Tags" in `docs/reference/wire.md`.
    */
   #isTagStep(series: Series, outcome: Outcome): boolean {
     const { opcode, flags, encoding, isStrong } = request;
     if (isStrong) return false;
+    if (opcode === OP_TOUCH) return request.hasTagKey;
     if (opcode === OP_SET)
       return outcome === OUTCOME.ok && (flags & FLAG_IF_ABSENT) !== 0 && request.hasTagKey;
     if (opcode !== OP_GET) return false;
-    if (encoding !== TYPE_TAGGED) return response.encoding === TYPE_TAGGED;
+    if (encoding !== TYPE_TAGGED)
+      return response.encoding === TYPE_TAGGED && (response.flags & RESPONSE_TAGGED) === 0;
     if (outcome !== OUTCOME.hit && outcome !== OUTCOME.miss) return false;
     if (request.hasTagKey) return true;
     const { database } = request;

@@ -65,6 +65,8 @@ class ExecutionState {
   paused = false;
   /** The session is in the executor's backlog. */
   listed = false;
+  /** The size of its requests that wait for a verdict on tags, or behind one that does. */
+  awaitingTagsBytes = 0;
 }
 
 export abstract class Session {
@@ -166,6 +168,14 @@ export abstract class Session {
     return this.principal.kind === 'peer';
   }
 
+  /**
+   * A near cache keeps what it reads with `WITH_META` until the key changes, which an invalidation
+   * does not do. So such a read gets no value of an entry without its tags.
+   */
+  get mayHaveNearCache(): boolean {
+    return this.protocol === 'websocket' && !this.isPeer;
+  }
+
   /** False only if all frames that were submitted for local execution have run. */
   get hasUnexecutedFrames(): boolean {
     return this.deferredBytes > 0 || this.hasFramesInExecutor;
@@ -173,13 +183,15 @@ export abstract class Session {
 
   /** False only if the executor has run all frames that it was given. */
   get hasFramesInExecutor(): boolean {
-    return this.execution.held || this.execution.inbox?.isExecuted === false;
+    const { held, inbox, awaitingTagsBytes } = this.execution;
+    return held || inbox?.isExecuted === false || awaitingTagsBytes > 0;
   }
 
   /** The bytes of its requests that wait in the pipeline for their turn. */
   get queuedBytes(): number {
     const tokenBytes = this.tokenState?.waiting?.bytes ?? 0;
-    return tokenBytes + this.blockedBytes + this.deferredBytes + this.execution.queue.bytes;
+    const { queue, awaitingTagsBytes } = this.execution;
+    return tokenBytes + this.blockedBytes + this.deferredBytes + queue.bytes + awaitingTagsBytes;
   }
 
   /** The bytes that the stages buffer for it, except `forwardedBytes`, which has its own budget. */

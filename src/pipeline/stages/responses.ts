@@ -8,14 +8,19 @@ import { u32At } from '../../protocol/bytes.js';
 import { isWrite } from '../../protocol/commands.js';
 import { responseMessage } from '../../protocol/response.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
-import { FIRST_ERROR } from '../../protocol/status.js';
+import { FIRST_ERROR, STATUS } from '../../protocol/status.js';
 import {
   ID_AT,
+  OP_GET,
   RESPONSE_FLAGS_AT,
+  RESPONSE_HAS_VALUE,
   RESPONSE_OPCODE_AT,
   RESPONSE_READ_ONLY,
   RESPONSE_STATUS_AT,
+  RESPONSE_TAGGED,
+  RESPONSE_VERSION,
   SIZE_AT,
+  TYPE_TAGGED,
 } from '../../protocol/wire.js';
 
 /**
@@ -49,6 +54,19 @@ export function withStatus(
   return replaceWithStatus(responses, status, (at) => ids.includes(u32At(responses, at + ID_AT)));
 }
 
+const TAGGED_VALUE = RESPONSE_TAGGED | RESPONSE_HAS_VALUE | RESPONSE_VERSION;
+
+/** The message, or a copy that refuses what `Session.mayHaveNearCache` must not get. */
+export function refuseTaggedValues(responses: Uint8Array): Uint8Array {
+  const isTagged = (at: number): boolean =>
+    ((responses[at + RESPONSE_FLAGS_AT] ?? 0) & TAGGED_VALUE) === TAGGED_VALUE &&
+    responses[at + RESPONSE_OPCODE_AT] === OP_GET;
+  for (let at = 0; at < responses.length; at += u32At(responses, at + SIZE_AT)) {
+    if (isTagged(at)) return replaceWithStatus(responses, STATUS.WRONG_TYPE, isTagged, TYPE_TAGGED);
+  }
+  return responses;
+}
+
 /** Splits a message by request id into two copies. */
 export function partitionResponses(
   responses: Uint8Array,
@@ -69,13 +87,15 @@ function replaceWithStatus(
   responses: Uint8Array,
   status: number,
   matches: (at: number) => boolean,
+  encoding = 0,
 ): Uint8Array {
   const parts: Uint8Array[] = [];
   for (let at = 0; at < responses.length; ) {
     const end = at + u32At(responses, at + SIZE_AT);
     const id = u32At(responses, at + ID_AT);
     const opcode = responses[at + RESPONSE_OPCODE_AT] ?? 0;
-    parts.push(matches(at) ? responseMessage({ id, opcode, status }) : responses.subarray(at, end));
+    const replacement = matches(at) && responseMessage({ id, opcode, status, encoding });
+    parts.push(replacement || responses.subarray(at, end));
     at = end;
   }
   return Buffer.concat(parts);

@@ -65,10 +65,12 @@ import { ThreadScripts } from '../scripting/threadScripts.js';
 import type { Call } from './preparedCall.js';
 import { requestOf, type ScriptMessage, topicOf } from './scriptMessages.js';
 import { countInTransaction, scanInTransaction } from './scriptScan.js';
+import { TagVerdicts } from './tagVerdicts.js';
 
 /**
  * A status, or when to repeat the call: at once (`again`), in its next turn (`building`), later
- * (`stalled`), or after a fetch, a count of subscribers, or the loading of Lua or of a script.
+ * (`stalled`), or after a fetch, a verdict on tags, a count of subscribers, or the loading of Lua
+ * or of a script.
  */
 export type Result =
   | number
@@ -76,6 +78,7 @@ export type Result =
   | 'building'
   | 'stalled'
   | 'disk'
+  | 'tags'
   | 'count'
   | 'lua'
   | 'script';
@@ -243,6 +246,7 @@ export class Attempt implements ScriptHost, TransactionHost {
     const start = output.at;
     const modes = (call.isSharded ? MODE.CLUSTER : 0) | (call.isExclusive ? MODE.EXCLUSIVE : 0);
     call.hits = call.misses = 0;
+    call.verdicts?.forgetQuestions();
     engine.begin(this, call.database | modes | (call.drafts ? MODE.DRAFTS : 0), this.nowMs);
     this.#budget.every(PINNED_WORK, this.#onProgress);
     let isStored = false;
@@ -342,6 +346,7 @@ export class Attempt implements ScriptHost, TransactionHost {
     const { engine } = this.#deps;
     const work = Math.min(this.#budget.left * CORE_UNITS, 2 ** 30) | 0;
     const outcome = engine.run(bytes, at, end, mode, work, view);
+    if (this.#call.verdicts?.hasQuestions) return OUTCOME.ON_DISK;
     if (outcome === OUTCOME.FOR_HOST || outcome === OUTCOME.MALFORMED) return outcome;
     if (outcome === OUTCOME.BUILDING) return this.#continueBuild(bytes, at, end, mode, work);
     // A step that has run out of memory must not exhaust a small budget.
@@ -476,7 +481,7 @@ export class Attempt implements ScriptHost, TransactionHost {
         call.isExclusive ||= this.hasTimeLimit && this.#budget.used >= MAX_CONFLICTS * PINNED_WORK;
         return 'stalled';
       case OUTCOME.ON_DISK:
-        return 'disk';
+        return call.verdicts?.hasQuestions ? (call.verdicts.failure ?? 'tags') : 'disk';
       case OUTCOME.OVER_BUDGET:
         return this.#budget.exceed();
       case OUTCOME.STATUS:
@@ -576,6 +581,11 @@ export class Attempt implements ScriptHost, TransactionHost {
 
   isLocal(bytes: Uint8Array, at: number, end: number): boolean {
     return this.#call.isLocal(bytes, at, end);
+  }
+
+  judge(header: Uint8Array, untilMs: number, mayGuess: boolean): number {
+    this.#call.verdicts ??= new TagVerdicts();
+    return this.#call.verdicts.verdictOn(header, untilMs, mayGuess);
   }
 
   valueOnDisk(key: Uint8Array, version: bigint): Uint8Array | undefined {

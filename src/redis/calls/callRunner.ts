@@ -48,6 +48,7 @@ import {
 import { BatchedCalls } from './batchedCalls.js';
 import { CallFrame, hasOnlyKey, onlyCommandOf, PreparedCall } from './preparedCall.js';
 import { countSubscribers } from './scriptMessages.js';
+import type { TagVerdicts } from './tagVerdicts.js';
 import { TierFetcher } from './tierFetcher.js';
 
 export interface RunnerQueue extends CallQueue {
@@ -55,6 +56,8 @@ export interface RunnerQueue extends CallQueue {
   first?: { readonly frame: QueuedFrame; readonly prepared: PreparedCall } | undefined;
   /** The disk tier reads of the latest call that waited for them. Later calls reuse them. */
   fetched?: { readonly call: PreparedCall; readonly values: FetchedValues } | undefined;
+  /** The latest verdicts on tags, and the ids of the reads in `frame` that may use them too. */
+  judged?: { verdicts: TagVerdicts; ids: Set<number>; frame?: QueuedFrame | undefined } | undefined;
 }
 
 /** One `run` ends after this much time or output, so that other sessions get their turn. */
@@ -71,7 +74,7 @@ const YIELD_MS = 3;
 const KEEP_BYTES = 64 * 1024;
 /** A slice of large replies needs no new buffer, although its last ones exceed `SLICE_BYTES`. */
 const KEEP_OUTPUT_BYTES = MIB;
-/** The calls after one that waits for the disk tier whose keys are read with its own. */
+/** The calls after one that waits for the disk tier or for tags, which are prepared with it. */
 const READ_AHEAD_CALLS = 64;
 
 export class RedisCallRunner implements CallRunner {
@@ -199,6 +202,7 @@ export class RedisCallRunner implements CallRunner {
     const { bytes, arrivalMs } = queued;
     let resumed = queue.first?.frame === queued ? queue.first.prepared : undefined;
     queue.first = undefined;
+    if (queue.judged?.frame !== queued) queue.judged = undefined;
     let frame: CallFrame | undefined;
     let at = 0;
     let hasTime = true;
@@ -212,8 +216,9 @@ export class RedisCallRunner implements CallRunner {
         frame.request.reset(at, bytes.length);
         frame.request.next();
         const prepared = resumed ?? new PreparedCall(frame, view, queue.session.isPeer);
+        if (queue.judged?.ids.delete(prepared.id)) prepared.verdicts = queue.judged.verdicts;
         if (!this.#runCall(queue, prepared)) {
-          queue.calls.skip(at);
+          skipCalls(queue, at);
           queue.first = { frame: queue.calls.peek() as QueuedFrame, prepared };
           return false;
         }
@@ -223,7 +228,8 @@ export class RedisCallRunner implements CallRunner {
       const isWithinSlice = this.#output.at < SLICE_BYTES && clock.monotonicMs() < this.#endMs;
       hasTime = needsAttempt || isWithinSlice;
     }
-    queue.calls.skip(at);
+    if (at === bytes.length) queue.judged = undefined;
+    skipCalls(queue, at);
     if (hasTime) queue.fetched = undefined;
     return hasTime;
   }
@@ -303,6 +309,7 @@ export class RedisCallRunner implements CallRunner {
     if (result === 'lua') return waitFor(queue, prepared, loadScriptEngine());
     if (result === 'script') return waitFor(queue, prepared, this.#fetchScript(prepared));
     if (result === 'disk') return waitFor(queue, prepared, this.#fetch(queue, prepared));
+    if (result === 'tags') return waitFor(queue, prepared, this.#judge(queue, prepared));
     return result === 'stalled' ? this.#stall(queue, prepared) : result;
   }
 
@@ -391,6 +398,28 @@ export class RedisCallRunner implements CallRunner {
     if (bytes > engine.maxBytes) call.failure = STATUS.TOO_LARGE;
   }
 
+  /**
+   * Judges the entries that the call has met. The reads that directly follow a read in its frame
+   * have arrived with it, and no write is between them, so theirs are judged too.
+   */
+  async #judge(queue: RunnerQueue, call: PreparedCall): Promise<void> {
+    const { database, level, frame } = call;
+    const { nowMs } = this.#attempt as Attempt;
+    const verdicts = call.verdicts as TagVerdicts;
+    const later = new Map<number, Uint8Array>();
+    const next = new RequestReader(frame.bytes.subarray(frame.request.end));
+    while (!call.mayWrite && later.size < READ_AHEAD_CALLS && next.next()) {
+      const isAlike = next.opcode === call.opcode && next.level === level;
+      if (!isAlike || databaseOf(next.key()) !== database) break;
+      later.set(next.id, nameOf(next.key()));
+    }
+    this.#fetcher.findTagged(database, [...later.values()], nowMs, verdicts);
+    queue.judged = { verdicts, ids: new Set(later.keys()) };
+    const isDelete = call.mayWrite && this.#describe(call)?.isBlind === true;
+    await verdicts.answer(this.#deps.tagJudge, { database, level, isDelete }, nowMs);
+    call.stalledSinceMs = undefined;
+  }
+
   /** Reads all that the call is known to need at once, and what the next calls may need. */
   #fetch(queue: RunnerQueue, call: PreparedCall): Promise<void> {
     const { database, frame } = call;
@@ -412,6 +441,11 @@ export class RedisCallRunner implements CallRunner {
       onDisk(later),
     );
   }
+}
+
+function skipCalls({ calls, judged }: RunnerQueue, bytes: number): void {
+  calls.skip(bytes);
+  if (judged !== undefined) judged.frame = calls.peek();
 }
 
 /** Whether the core may be able to run a call. Asking it costs a copy of the frame. */

@@ -27,6 +27,7 @@ import { type CallLimits, parseLimits } from '../../security/callLimits.js';
 import { commandNamed, keyspaceCommandOf } from '../engine/commandTable.js';
 import { hasValidArity, isBlind, type KeyspaceCommand, keysOf } from '../engine/redisCommand.js';
 import type { SubscriberCounts } from './scriptMessages.js';
+import type { TagVerdicts } from './tagVerdicts.js';
 
 /** A frame of well-framed CALL requests. */
 export class CallFrame {
@@ -109,6 +110,8 @@ export abstract class Call implements Lookups {
   misses = 0;
   /** Set once the channels of a script's messages have been looked up. */
   subscribers: SubscriberCounts | undefined;
+  /** Set once it has met an entry with tags. */
+  verdicts: TagVerdicts | undefined;
   /** By SHA-1. The thread's cache may be too small for all scripts of a transaction. */
   fetchedScripts: Map<string, Buffer | undefined> | undefined;
 
@@ -122,6 +125,7 @@ export abstract class Call implements Lookups {
 export class PreparedCall extends Call {
   readonly id: number;
   readonly opcode: number;
+  readonly level: number;
   readonly deadlineMs: number;
   readonly frame: CallFrame;
   override drafts = 0;
@@ -147,6 +151,7 @@ export class PreparedCall extends Call {
     this.id = request.id;
     this.opcode = request.opcode;
     this.mayWrite = request.opcode !== OP_READ_CALL;
+    this.level = request.level;
     this.deadlineMs = request.deadlineMs;
     this.listsKeys = (request.flags & FLAG_WITH_META) !== 0;
     this.database = databaseOf(bytes, keyAt, valueAt);

@@ -11,10 +11,11 @@ import type { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUS } from '../../protocol/status.js';
 import * as wire from '../../protocol/wire.js';
 import { LOCAL_WRITER } from '../../security/principal.js';
-import type { Engine } from '../engine/engine.js';
+import type { Engine, TransactionHost } from '../engine/engine.js';
 import { MODE, OUTCOME } from '../engine/workspace.js';
 import type { FetchedValues } from './attempt.js';
 import type { PreparedCall } from './preparedCall.js';
+import type { TagVerdicts } from './tagVerdicts.js';
 
 const CONCURRENT_FETCHES = 16;
 /** Values are read ahead for later calls until there are so many bytes. */
@@ -40,6 +41,17 @@ export class TierFetcher {
 
   /** The stored keys of those `names` whose values are on disk. The lane must be lent. */
   findOnDisk(database: number, names: readonly Uint8Array[], nowMs: number): Buffer[] {
+    const onDisk = this.#probe(NO_HOST, database, names, nowMs);
+    return onDisk.map((name) => Buffer.from(storedKey(database, name)));
+  }
+
+  /** Has `verdicts` ask about the tagged entries among `names`. The lane must be lent. */
+  findTagged(database: number, names: readonly Uint8Array[], nowMs: number, verdicts: TagVerdicts) {
+    const judge = (header: Uint8Array) => verdicts.verdictOn(header, 0, true);
+    this.#probe({ ...NO_HOST, judge }, database, names, nowMs);
+  }
+
+  #probe(host: TransactionHost, database: number, names: readonly Uint8Array[], nowMs: number) {
     const engine = this.#engine;
     const command = new FrameWriter(128);
     const isOnDisk = (name: Uint8Array): boolean => {
@@ -48,9 +60,9 @@ export class TierFetcher {
       const outcome = engine.run(command.bytes, 0, command.at, MODE.ALONE, PROBE_WORK);
       return outcome === OUTCOME.DONE && engine.reply[1] === ONE;
     };
-    engine.begin(NO_HOST, database, nowMs);
+    engine.begin(host, database, nowMs);
     try {
-      return names.filter(isOnDisk).map((name) => Buffer.from(storedKey(database, name)));
+      return names.filter(isOnDisk);
     } finally {
       engine.end();
     }

@@ -9,6 +9,7 @@ import type { WorkLimits } from '../../base/workBudget.js';
 import { copyView, LOOP_BYTES } from '../../protocol/bytes.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
 import type { CallLimits } from '../../security/callLimits.js';
+import { VERDICT } from '../../store/core.js';
 import type { ArenaGeometry } from '../../store/geometry.js';
 import type { StoreLane } from '../../store/lane.js';
 import { copyShared } from '../../store/sharedMemoryCopy.js';
@@ -26,6 +27,8 @@ export interface TransactionHost {
   isLocal(bytes: Uint8Array, at: number, end: number): boolean;
   /** The value of a stored key that is on disk, if the caller has read this version. */
   valueOnDisk(key: Uint8Array, version: bigint): Uint8Array | undefined;
+  /** See `judge` in `assembly/redis/keyspace.ts`. Without it, a tagged entry ends the command. */
+  judge?(header: Uint8Array, untilMs: number, mayGuess: boolean): number;
 }
 
 /** The callbacks of `serve`. */
@@ -134,6 +137,9 @@ export class Engine {
         copyShared(lane.memory, to >>> 0, value);
         return true;
       },
+      judge: (at, bytes, untilMs, mayGuess) =>
+        this.#host?.judge?.(workspace.bytesAt(at, bytes), untilMs, mayGuess !== 0) ??
+        VERDICT.PENDING,
       isLocal: (at, length) => {
         const start = (at - inboxAt) | 0;
         // SORT builds names outside the inbox.

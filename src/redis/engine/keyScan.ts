@@ -2,7 +2,7 @@
 
 import { collectionTypeOf } from '../../protocol/collections.js';
 import { ReplyError, SYNTAX_ERROR } from '../../protocol/resp/reply.js';
-import { TYPE_MASK } from '../../protocol/wire.js';
+import { TYPE_MASK, TYPE_TAGGED } from '../../protocol/wire.js';
 import { argument, keyword, parseInteger } from './arguments.js';
 import type { Arguments } from './redisCommand.js';
 
@@ -22,7 +22,7 @@ export interface ScanFilter {
  * The reply of TYPE for a `TYPE_…` value. A type that Redis lacks, such as siblings, is `orlop`.
  */
 export function typeName(type: number): string {
-  return type === 0 ? 'string' : (collectionTypeOf(type) ?? 'orlop');
+  return type === 0 || type === TYPE_TAGGED ? 'string' : (collectionTypeOf(type) ?? 'orlop');
 }
 
 /** Throws `ReplyError`. */

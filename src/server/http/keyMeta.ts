@@ -6,10 +6,10 @@ import { isCompressed, uncompressedLength } from '../../protocol/compression.js'
 import type { KeyMeta } from '../../protocol/http/diagnostics.js';
 import type { Request } from '../../protocol/request.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
-import { STATUS } from '../../protocol/status.js';
+import { FIRST_ERROR, STATUS } from '../../protocol/status.js';
 import { AnyTypeRead, readElements } from '../../protocol/storedItems.js';
-import { decodeTaggedEntry, TAG_KEY_PREFIX } from '../../protocol/taggedEntry.js';
-import { readText } from '../../protocol/text.js';
+import { decodeTaggedEntry } from '../../protocol/taggedEntry.js';
+import { hasTokens, readToken, tokenRequest } from '../../protocol/tagKeys.js';
 import { type StoredValue, typedValueOf } from '../../protocol/typedValue.js';
 import {
   ENCODING_RAW,
@@ -82,8 +82,7 @@ class MetaRead {
     const [tag] = this.#tags;
     if (tag === undefined) return this.#item.request;
     const database = databaseOf(this.#key);
-    const key = TAG_KEY_PREFIX + tag[0];
-    return { id: 0, opcode: OP_GET, flags: FLAG_INSPECT, database, key };
+    return { ...tokenRequest(tag[0], FLAG_INSPECT), database };
   }
 
   accept(response: ResponseReader): boolean {
@@ -109,11 +108,9 @@ class MetaRead {
   }
 
   #checkTag([name, token]: readonly [string, string], response: ResponseReader): void {
-    const { status } = response;
-    const body = bodyOf(response);
-    const isRead = status === STATUS.OK || status === STATUS.NOT_FOUND;
-    if (!isRead) this.#unchecked.push(name);
-    else if (body.length !== token.length || readText(body) !== token) this.#invalidated.push(name);
+    const isValid = () => hasTokens(new Map([[name, token]]), [name], [readToken(response)]);
+    if (response.status >= FIRST_ERROR) this.#unchecked.push(name);
+    else if (!isValid()) this.#invalidated.push(name);
   }
 
   /** `response` is the last one that was accepted. */

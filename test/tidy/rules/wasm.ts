@@ -11,9 +11,9 @@ const DATA_SECTION = 11;
 /** The region that `assembly/base/layout.ts` leaves for static data. */
 export const STATIC_AT = 8 << 10;
 const STATIC_END = 128 << 10;
-/** The functions of `CoreHost`, and those for keyspace events. */
-const IMPORTS = `memory unwind spill fetch isLocal mayReadCopy hasScript digest evaluate
-  addEvent commitEvents`.split(/\s+/);
+/** The functions of `CoreHost` and `TagHost`, and those for keyspace events. */
+const IMPORTS = `memory unwind spill fetch judge isLocal mayReadCopy hasScript digest evaluate
+  judgeRequest takeTurn addEvent commitEvents`.split(/\s+/);
 
 /** The header of an AssemblyScript object ends with its class and its size. */
 const OBJECT = { CLASS_AT: 12, SIZE_AT: 16, HEADER_BYTES: 20 };

@@ -28,12 +28,23 @@ import { metaFlagsFor, responseMessage } from '../../../protocol/response.js';
 import type { ResponseReader } from '../../../protocol/responseReader.js';
 import { STATUS } from '../../../protocol/status.js';
 import {
+  decodeTaggedEntry,
+  type TaggedEntry,
+  type TagSnapshot,
+} from '../../../protocol/taggedEntry.js';
+import {
+  FLAG_INSPECT,
   FLAG_NO_VALUE,
+  FLAG_WITH_EXPIRY,
+  FLAG_WITH_META,
   OP_GET,
+  RESPONSE_CURSOR,
   RESPONSE_HAS_VALUE,
+  RESPONSE_TAGGED,
   TYPE_MASK,
   TYPE_TAGGED,
 } from '../../../protocol/wire.js';
+import { VERDICT } from '../../../store/core.js';
 import type { Member } from '../../../topology/topology.js';
 import { type OwnerGroups, QuorumTracker } from '../../replication/consistencyLevel.js';
 import { resolveVersions } from '../../replication/readRepair.js';
@@ -65,6 +76,8 @@ export interface QuorumReadRequest {
   readonly reservation: Pick<MemoryReservation, 'tryReserve'>;
   /** Whether to leave stale owners as they are. */
   readonly skipsRepair?: boolean;
+  /** See `TagJudge`. Without it, a tagged entry is an item of another type. */
+  readonly judge?: (tags: TagSnapshot) => Promise<number>;
   /** If set, gets the owners' responses once the level is met. */
   readonly onResolved?: (replicas: readonly ReplicaResponse[]) => void;
 }
@@ -206,7 +219,11 @@ class QuorumRead {
     invariant(this.#required.size === 0, 'a quorum read waits for its required nodes');
     const newest = this.#resolved();
     this.#read.onResolved?.(this.#trusted());
-    this.#retry.end(responseOf(newest, this.#read), true);
+    const { judge, flags } = this.#read;
+    const entry = judge && entryToJudge(newest, this.#read);
+    const end = (response: Uint8Array): void => this.#retry.end(response, true);
+    if (!judge || !entry || !newest) end(responseOf(newest, this.#read));
+    else void judge(entry.tags).then((it) => end(judgedResponse(newest, entry, flags, it)));
     this.#readRepair(this.#replicas, newest);
   }
 
@@ -230,20 +247,49 @@ class QuorumRead {
   }
 }
 
+/** The entry of a plain read, unless the reader takes it as stored (`assembly/commands/get.ts`). */
+function entryToJudge(
+  replica: ReplicaResponse | undefined,
+  { flags, type = 0 }: QuorumReadRequest,
+): TaggedEntry | undefined {
+  if (replica?.encoding !== TYPE_TAGGED || replica.tombstone) return undefined;
+  const isPlain = type === 0 && (flags & (FLAG_INSPECT | FLAG_WITH_EXPIRY)) === 0;
+  return isPlain ? decodeTaggedEntry(replica.value) : undefined;
+}
+
+function judgedResponse(
+  replica: ReplicaResponse,
+  { tags, staleMs, encoding, value }: TaggedEntry,
+  flags: number,
+  verdict: number,
+): Uint8Array {
+  if (verdict !== VERDICT.VALID)
+    return statusResponse(verdict === VERDICT.INVALID ? STATUS.NOT_FOUND : verdict);
+  if (flags & FLAG_NO_VALUE) return hitOf(replica, flags, RESPONSE_TAGGED);
+  const period = staleMs > 0 && flags & FLAG_WITH_META ? RESPONSE_CURSOR : 0;
+  const extra = period | (tags.size > 0 ? RESPONSE_TAGGED : 0);
+  return hitOf({ ...replica, encoding, value }, flags, extra, BigInt(staleMs));
+}
+
 /** Builds the client's GET response, under request id 0. */
 function responseOf(
   replica: ReplicaResponse | undefined,
   { flags, type = 0 }: QuorumReadRequest,
 ): Uint8Array {
   if (replica === undefined || replica.tombstone) return statusResponse(STATUS.NOT_FOUND);
-  const { version = 0n, ttlMs, expiryMs, encoding, value } = replica;
   const omitsValue = (flags & FLAG_NO_VALUE) !== 0;
-  const stored = encoding & TYPE_MASK;
+  const stored = replica.encoding & TYPE_MASK;
   const isAccepted = stored === type || (stored === 0 && type === TYPE_TAGGED);
   if (!isAccepted && !omitsValue)
     return statusResponse(STATUS.WRONG_TYPE, stored === TYPE_TAGGED ? TYPE_TAGGED : 0);
   if (replica.isOversized && !omitsValue) return statusResponse(STATUS.TOO_LARGE);
-  const meta = metaFlagsFor(flags, expiryMs);
+  return hitOf(replica, flags);
+}
+
+function hitOf(replica: ReplicaResponse, flags: number, extraFlags = 0, cursor = 0n): Uint8Array {
+  const { version = 0n, ttlMs, expiryMs, encoding, value } = replica;
+  const omitsValue = (flags & FLAG_NO_VALUE) !== 0;
+  const meta = metaFlagsFor(flags, expiryMs) | extraFlags;
   return responseMessage({
     id: 0,
     status: STATUS.OK,
@@ -251,6 +297,7 @@ function responseOf(
     encoding,
     version,
     expiryMs,
+    cursor,
     flags: meta | (omitsValue ? 0 : RESPONSE_HAS_VALUE),
     ...(ttlMs === undefined ? {} : { ttlMs }),
     ...(omitsValue ? {} : { body: value }),

@@ -17,6 +17,7 @@ import {
   SIZE_AT,
   TYPE_MASK,
   TYPE_SIBLINGS,
+  TYPE_TAGGED,
 } from '../../../protocol/wire.js';
 import { copyShared } from '../../../store/sharedMemoryCopy.js';
 import type { KeyRequest } from '../keyRequest.js';
@@ -97,11 +98,12 @@ export class ReadComparison implements Comparison {
 }
 
 /**
- * Whether a batch may answer a read of an item of `type`. `quorumRead.ts` refuses other types and
- * joins siblings, but reads every owner's value: too costly for a read that omits the value.
+ * Whether a batch may answer a read of an item of `type`. `quorumRead.ts` refuses other types,
+ * joins siblings and judges tags, but reads all values: too costly for a read that omits them.
  */
 function isResolvable({ flags }: KeyRequest, type: number): boolean {
-  return type === 0 || (type !== TYPE_SIBLINGS && (flags & FLAG_NO_VALUE) !== 0);
+  if (type === TYPE_SIBLINGS || type === TYPE_TAGGED) return false;
+  return type === 0 || (flags & FLAG_NO_VALUE) !== 0;
 }
 
 /**

@@ -9,7 +9,7 @@ import { coalesce, microtasks } from '../../../base/coalesce.js';
 import { DATABASES, PREFIX_BYTES, PREFIX_MARK } from '../../../base/databases.js';
 import { MIB } from '../../../base/sizes.js';
 import { viewOf } from '../../../protocol/bytes.js';
-import { CHANGE_READ, CHANGE_SET } from '../../../protocol/changes.js';
+import { CHANGE_READ, CHANGE_SET, UNTRACKABLE_VERSION } from '../../../protocol/changes.js';
 import { push } from '../../../protocol/resp/reply.js';
 import {
   ClientPrincipal,
@@ -168,7 +168,8 @@ export class Tracker implements Reader, Tracking {
         const { kind, key, version } = change;
         if (!this.#mayRead(key) || (mode === 'bcast' && !this.matches(key))) continue;
         if (kind === CHANGE_READ) {
-          if (isWanted) this.#table.read(this, key, version);
+          if (isWanted && version === UNTRACKABLE_VERSION) this.#invalidate(key);
+          else if (isWanted) this.#table.read(this, key, version);
         } else if (this.#onOwnWrite(change)) {
           if (mayPush) names.push(key.slice(nameAt(key)));
           else this.#invalidate(key);

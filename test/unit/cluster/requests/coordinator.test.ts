@@ -113,6 +113,7 @@ function withoutStore(timers: ManualTimers) {
     callLocalFrame: () => expect.fail('unexpected local read'),
     whenExecuted: (_: Session, _deadlineMs: number, callback: () => void) => timers.soon(callback),
     mayHaveEvicted: () => false,
+    tagJudge: { judge: () => expect.fail('unexpected tagged entry') },
     defaultLevel: () => 'one' as const,
     calls: {
       keysOf: () => expect.fail('unexpected call'),
