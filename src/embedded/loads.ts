@@ -12,6 +12,7 @@ import { rejectOnThrow } from '../base/promises.js';
 import type { Runtime } from '../base/runtime.js';
 import { SharedTimers } from '../base/sharedTimers.js';
 import { Counters } from '../loading/counters.js';
+import { NO_TAGS, withTags } from '../loading/entry.js';
 import type { Flights } from '../loading/flights.js';
 import { ABSENT, NoHit, readHit, UNREAD, usableValue } from '../loading/freshness.js';
 import { readLeaseValue } from '../loading/leases.js';
@@ -165,6 +166,7 @@ export class Loads {
       const loaded = run.finish(value, codec);
       if (lease !== undefined && loaded !== undefined && !run.isSkipped) {
         const set = run.setRequest(key, loaded, policy, random);
+        withTags(set, NO_TAGS, run.staleMs(policy));
         isSettled = this.#executeIfPossible(fillRequest(set, lease.version), readApplied) ?? false;
       }
       return decodeLoaded(loaded, codec);

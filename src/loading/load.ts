@@ -429,9 +429,10 @@ export class Load {
     if (loaded === undefined || isPrivate || known === undefined) return undefined;
     try {
       const set = run.setRequest(key, loaded, policy, this.#deps.random, ifVersion);
-      if (!run.tags?.length) return set;
+      const staleMs = run.staleMs(policy);
+      if (!run.tags?.length) return withTags(set, NO_TAGS, staleMs);
       return this.#tokensOfRun(run.tags, run.startMs, known, set)
-        .then((tokens) => withTags(set, tokens))
+        .then((tokens) => withTags(set, tokens, staleMs))
         .catch((error) => this.#report(error));
     } catch (error) {
       return this.#report(error);

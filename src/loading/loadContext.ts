@@ -101,6 +101,11 @@ export class LoaderRun implements LoadContext {
     return typeof encoded === 'string' ? encoded : { value: encoded, encoding };
   }
 
+  /** The stale period that the entry must record. */
+  staleMs(policy: LoadPolicy): number {
+    return this.#ttlMs === Number.POSITIVE_INFINITY ? 0 : policy.staleMs;
+  }
+
   /** The write of the plain value, with the expiry that the call and the loader have chosen. */
   setRequest(key: Key, loaded: Loaded, policy: LoadPolicy, random: Random, ifVersion?: bigint) {
     const { ttl, expiresAt } = this.#expiry(policy, random);
