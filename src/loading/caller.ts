@@ -156,7 +156,7 @@ export class Caller {
     return load;
   }
 
-  /** If the refresh fails or is slow, the result is the old value, provided that it still exists. */
+  /** If the refresh fails or is slow, the result is the old value, if that still exists. */
   async #awaitRefresh(load: Load): Promise<Result | NoHit | undefined> {
     const { policy, deadlineMs } = this.#call;
     const softEndMs = deadlineMs - policy.hardMs + policy.softMs;

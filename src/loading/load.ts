@@ -230,7 +230,7 @@ export class Load {
     return Math.min(this.#patienceEndMs, this.owner.deadlineMs);
   }
 
-  /** Resolves to an outcome if no loader is needed. An entry that is of no use counts as missing. */
+  /** Resolves to an outcome if no loader is needed. An unusable entry counts as missing. */
   async #leaseMissing(early: Promise<LeaseAnswer> | undefined): Promise<Outcome | undefined> {
     let replaces: bigint | undefined;
     try {

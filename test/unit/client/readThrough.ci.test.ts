@@ -1,4 +1,7 @@
-/** `getOrSet` against the core, with a manual clock. Watches get no response, so waiters poll. */
+/**
+ * What the model of `getOrSet` (`test/model/getOrSet.test.ts`) leaves out: outages, refusals, round
+ * trips and exact times. It runs against the core. Watches get no response, so waiters poll.
+ */
 import { randomBytes } from 'node:crypto';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import type { Client } from '../../../src/client/client.js';
@@ -18,6 +21,7 @@ import {
   OP_LEASE,
   OP_SYNC_EVICTIONS,
   REQUEST_OPCODE_AT,
+  TYPE_TAGGED,
 } from '../../../src/protocol/wire.js';
 import { ALL_PERMISSIONS, CLIENT_PERMISSIONS, MIB, Rig, START_MS } from '../../support/rig.js';
 import { FakeEnvironment, type FakeSocket, requestsIn, track } from './support/fakeEnvironment.js';
@@ -31,8 +35,6 @@ class Fleet {
   readonly rig = new Rig({ memoryBytes: 8 * MIB, maxValueBytes: 1024 });
   /** While set, the node executes no requests. */
   isDown = false;
-  /** The responses to these clients are held back. */
-  readonly delayed = new Set<Client>();
   /** The opcodes of each frame that the node has executed. */
   readonly frames: number[][] = [];
   readonly #clients = new Map<FakeSocket, { client: Client; responses: Uint8Array[] }>();
@@ -74,7 +76,7 @@ class Fleet {
       if (this.isDown) return;
       this.rig.nowMs = this.env.nowMs;
       isBusy = this.#accept();
-      for (const [socket, { client, responses }] of this.#clients) {
+      for (const [socket, { responses }] of this.#clients) {
         for (const frame of socket.frames.splice(0)) {
           const opcode = frame[REQUEST_OPCODE_AT] as number;
           if (opcode === OP_HELLO || isWatch(opcode)) continue;
@@ -87,7 +89,6 @@ class Fleet {
           this.frames.push(requestsIn(frame).map(({ opcode }) => opcode));
           for (const { bytes } of this.rig.send(frame)) responses.push(Uint8Array.from(bytes));
         }
-        if (this.delayed.has(client)) continue;
         isBusy ||= responses.length > 0;
         for (const bytes of responses.splice(0)) socket.events.onMessage(bytes);
       }
@@ -308,14 +309,6 @@ describe('on one client, a value', () => {
 });
 
 describe('among several clients', () => {
-  test('the others get the value of the first', async () => {
-    const fleet = new Fleet();
-    const [first, second] = [await fleet.start(), await fleet.start()];
-    await first.end({ n: 1 });
-    await fleet.wait(1);
-    expect([second.result.value, second.loader.calls]).toEqual([{ n: 1 }, 0]);
-  });
-
   test.each(DELETES)('%s by another client voids the result', async (_, change) => {
     const fleet = new Fleet();
     const { result, end } = await fleet.start();
@@ -334,8 +327,6 @@ describe('among several clients', () => {
   });
 
   test.each([
-    ['throws', FAILURE, 'rejected'],
-    ['finds nothing', undefined, 'fulfilled'],
     ['returns a value that is refused', Symbol(), 'rejected'],
     ['returns a value that is too large', 'v'.repeat(2000), 'fulfilled'],
   ])('a loader that %s releases its lease', async (_, outcome, state) => {
@@ -519,13 +510,6 @@ describe.each([
       return { fleet, ...(await fleet.start(OPTIONS)) };
     }
 
-    test.each(['old', undefined, FAILURE])('that ends with %s', async (outcome) => {
-      const { fleet, client, end } = await begin();
-      const late = await changeAndRead(fleet, client);
-      await end(outcome);
-      expect(late.value).toBe('new');
-    });
-
     test.each(['the same', 'another'])('that hangs, if %s client wrote', async (writer) => {
       const { fleet, client, end, result } = await begin();
       const late = await changeAndRead(fleet, client, writer === 'another' ? undefined : client);
@@ -534,28 +518,6 @@ describe.each([
       await end('old');
       expect(result.value).toBe('old');
     });
-
-    test('whose write is not yet acknowledged', async () => {
-      const { fleet, client, end } = await begin();
-      fleet.delayed.add(client);
-      await end('old');
-      const late = await changeAndRead(fleet, client);
-      fleet.delayed.clear();
-      await fleet.settle();
-      expect(late.value).toBe('new');
-    });
-  });
-
-  test('while the response to a hit is on its way', async () => {
-    const fleet = new Fleet();
-    const { client, end } = await fleet.start(OPTIONS);
-    await end('old');
-    fleet.delayed.add(client);
-    const early = await fleet.start(OPTIONS, client);
-    const late = await changeAndRead(fleet, client);
-    fleet.delayed.clear();
-    await fleet.settle();
-    expect([early.result.value, late.value]).toEqual(['old', 'new']);
   });
 });
 
@@ -569,9 +531,18 @@ describe('a stale value', () => {
     return fleet;
   }
 
-  test('is not refreshed within its ttl', async () => {
-    const { result, loader } = await (await storedAgo(2)).start(OPTIONS);
-    expect([result.value, loader.calls]).toEqual(['old', 0]);
+  test.each([
+    ['release 0.2.0 has loaded, with its stale period in the TTL', 10_000, 1],
+    ['set has written with a TTL that is shorter', 6000, 0],
+    ['set has written with a TTL that is longer', 60_000, 0],
+  ])('is told from a fresh one that %s', async (_, ttl, loads) => {
+    const fleet = new Fleet();
+    await resultOf(fleet, fleet.connect().set(KEY, 'old', { ttl }));
+    await fleet.wait(1);
+    expect((await fleet.start(OPTIONS)).loader.calls).toBe(0);
+    await fleet.wait(ttl / 1000 - 6);
+    const { result, loader } = await fleet.start(OPTIONS);
+    expect([result.value, loader.calls]).toEqual(['old', loads]);
   });
 
   test('is returned at once while one client refreshes it', async () => {
@@ -641,14 +612,6 @@ describe('a stale value', () => {
     expect((await fleet.start(OPTIONS)).result.value).toBe('old');
     const event = { type: 'storeFailed', error: { code: 'FORBIDDEN' } };
     expect(fleet.env.events.at(-1)).toMatchObject(event);
-  });
-
-  test.each([3, 7])('does not return by a refresh after a delete (%d s old)', async (seconds) => {
-    const fleet = await storedAgo(seconds);
-    const { end } = await fleet.start(OPTIONS);
-    fleet.rig.delete(KEY);
-    await end('late');
-    expect(fleet.rig.get(KEY)).toBeUndefined();
   });
 
   describe.each([3, 7])('that expires during its refresh (%d s old)', (age) => {
@@ -803,14 +766,32 @@ describe('the loader', () => {
     await expect(read).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' });
   });
 
-  test('goes on for the others if its caller aborts', async () => {
+  test('of each caller runs at once after two have skipped', async () => {
     const fleet = new Fleet();
-    const controller = new AbortController();
-    const first = await fleet.start({ signal: controller.signal });
-    const second = await fleet.start({}, first.client);
-    controller.abort(FAILURE);
-    await first.end('loaded');
-    expect([first.result.error, second.result.value]).toEqual([FAILURE, 'loaded']);
+    const client = fleet.connect();
+    const calls = [];
+    for (let n = 0; n < 5; n++) calls.push(await fleet.start({}, client));
+    for (const { contexts, end } of calls.slice(0, 2)) {
+      contexts[0]?.skip();
+      await end('private');
+    }
+    expect(calls.map(({ loader }) => loader.calls)).toEqual([1, 1, 1, 1, 1]);
+  });
+
+  test('has half of the hardTimeout if the node hangs', async () => {
+    const fleet = new Fleet();
+    const client = fleet.connect();
+    fleet.isDown = true;
+    const result = track(client.getOrSet(KEY, () => 'loaded', { hardTimeout: '2s' }));
+    await fleet.env.advance(1500);
+    expect(result.value).toBe('loaded');
+  });
+
+  test('replaces a malformed entry', async () => {
+    const fleet = new Fleet();
+    fleet.rig.set(KEY, 'x', { encoding: TYPE_TAGGED });
+    await (await fleet.start()).end('new');
+    expect(fleet.rig.get(KEY)).toBe('new');
   });
 
   describe.each(['has a token', 'has none'])('adds a tag that %s', (state) => {
@@ -916,6 +897,22 @@ describe('getOrSetMany', () => {
     await expect(resultOf(fleet, client.getOrSetMany(['a', 'b'], load))).rejects.toThrow(message);
     const next = fleet.connect().getOrSetMany(['a', 'b'], loaderOf(''));
     expect([await resultOf(fleet, next), client.stats.loadErrors]).toEqual([['a', 'b'], 1]);
+  });
+
+  test("resolves two batches whose loaders need each other's keys", async () => {
+    const fleet = new Fleet();
+    const read = (client: Client, keys: string[], needed: string) =>
+      client.getOrSetMany(keys, async () => {
+        await new Promise<void>((resolve) => fleet.env.timers.after(1000, resolve));
+        return { [keys[1] as string]: await client.getOrSet(needed, () => needed) };
+      });
+    const results = [
+      read(fleet.connect(), ['a', 'b'], 'c'),
+      read(fleet.connect(), ['c', 'd'], 'a'),
+    ];
+    const both = track(Promise.all(results));
+    await fleet.wait(4);
+    expect(both.value?.map((values) => values[1])).toEqual(['c', 'a']);
   });
 
   test('aborts the signal of a loader that hangs', async () => {

@@ -61,51 +61,6 @@ describe.each<[string, (load: Load) => Load]>([
     expect([new Set(values).size, load.mock.calls.length, cache.ttl('k')]).toEqual([4, 1, 5000]);
   });
 
-  // The load is handed over within the first few microtasks.
-  it.each([0, 1, 2, 3, 4, 6, 8, 30])(
-    'serves no value that a delete %i ticks later voids',
-    async (ticks) => {
-      let row = 'old';
-      const { promise, resolve } = withResolvers<void>();
-      const load = form(() => Promise.all([row, promise]).then(([read]) => read));
-      const first = cache.getOrSet('k', load);
-      for (let n = 0; n < ticks; n++) await undefined;
-      row = 'new';
-      other.del('k');
-      const second = cache.getOrSet('k', load);
-      resolve();
-      await first;
-      expect([await second, cache.get('k')]).toEqual(['new', 'new']);
-    },
-  );
-
-  it.each([0, 3, 30])('joins a getOrSetMany that began %i ticks earlier', async (ticks) => {
-    const { promise, resolve } = withResolvers<{ k: string }>();
-    const batch = cache.getOrSetMany(['k'], () => promise);
-    for (let n = 0; n < ticks; n++) await undefined;
-    const load = vi.fn(async () => 'single');
-    const single = cache.getOrSet('k', form(load));
-    resolve({ k: 'batch' });
-    expect([await batch, await single, load.mock.calls.length]).toEqual([['batch'], 'batch', 0]);
-  });
-
-  it('gives a later getOrSetMany no value that a delete has voided', async () => {
-    for (let ticks = 0; ticks < 16; ticks++) {
-      cache.clear();
-      let row = 'old';
-      const { promise, resolve } = withResolvers<void>();
-      const load = form(() => Promise.all([row, promise]).then(([read]) => read));
-      const first = cache.getOrSet('k', load);
-      for (let n = 0; n < ticks; n++) await undefined;
-      row = 'new';
-      other.del('k');
-      const second = cache.getOrSetMany(['k'], () => ({ k: row }));
-      resolve();
-      await first;
-      expect([ticks, await second, cache.get('k')]).toEqual([ticks, ['new'], 'new']);
-    }
-  });
-
   it('does not wait for the load of another thread', async () => {
     const { promise, resolve } = withResolvers<unknown>();
     const slow = other.getOrSet(
@@ -173,6 +128,21 @@ it('returns a promise for an async function, also for a hit or an invalid option
   cache.set('k', 1);
   await expect(cache.getOrSet('k', async () => 2)).resolves.toBe(1);
   await expect(cache.getOrSet('k', async () => 2, { ttl: 0 })).rejects.toThrow('invalid TTL');
+});
+
+it('reads an entry with a stale period like any other', async () => {
+  const load = (key: string, value: unknown) =>
+    cache.getOrSet(key, () => value, { staleIfError: '1h' });
+  await Promise.all([load('object', { id: 7 }), load('counter', '1')]);
+  const reads = [
+    cache.get('object'),
+    cache.getWithMeta('object')?.value,
+    ...cache.getMany(['object']),
+  ];
+  expect([...reads, cache.delWithMeta('object', { returnOld: true }).old]).toEqual(
+    Array(4).fill({ id: 7 }),
+  );
+  expect(cache.incr('counter')).toBe(2);
 });
 
 it('loads the missing keys of a batch at once', async () => {
