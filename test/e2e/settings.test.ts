@@ -34,11 +34,10 @@ function writeConfig(more: object = {}): string {
 
 const COMMON_FLAGS = [
   ...['--users-file', folder.write('users.yaml', usersFile({ root: ['admin'], eve: ['monitor'] }))],
-  ...['--cluster-key', CLUSTER_KEY, '--replicas', '1'],
+  ...['--cluster-key', CLUSTER_KEY, '--replicas', '1', ...SHARDED],
 ];
 const FLAGS_OF_A = [
   ...['--config', writeConfig(), '--data-dir', `${folder.path}/data`, '--resp-port', '0'],
-  ...SHARDED,
   ...['--threads', '2', '--arenas', '2', '--memory', '128mb', '--max-value', '2mb'],
   ...['--firewall-file', folder.write('firewall.yaml', 'per-user: { connections: 1000 }')],
 ];
