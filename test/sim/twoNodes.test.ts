@@ -119,6 +119,13 @@ it.each(['multi-master', 'primary-replica', 'chain'])(
   },
 );
 
+it('under primary-replica too, only the holder edits in a partition', () => {
+  const pair = new Pair({ strategy: 'primary-replica' });
+  pair.cut('a', 'b');
+  expect(pair.settledEditors()).toBe('a');
+  pair.expectNoLoss();
+});
+
 it('the holder edits its own keys without a gap while the other fails', () => {
   const pair = new Pair();
   const key = Buffer.from(pair.keyOf('a'));
