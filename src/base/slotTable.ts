@@ -11,6 +11,11 @@ export class SlotTable<T extends object> {
     return this.#items.length - this.#free.length;
   }
 
+  /** All slots are below this. */
+  get slots(): number {
+    return this.#items.length;
+  }
+
   /** Returns the item's slot, which must be deleted at most once. */
   add(item: T): number {
     const slot = this.#free.pop() ?? this.#items.length;

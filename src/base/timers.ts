@@ -65,6 +65,11 @@ export const systemTimers: Timers = {
   soon,
 };
 
+/** Runs `task` once something else has woken this thread's event loop. Only for Node. */
+export function afterNextEvent(task: () => void): void {
+  setImmediate(task).unref();
+}
+
 /** Resolves after at least `delayMs` milliseconds. */
 export function sleep(timers: Timers, delayMs: number): Promise<void> {
   return new Promise((resolve) => {

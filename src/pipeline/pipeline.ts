@@ -98,7 +98,7 @@ export class Pipeline {
   readonly #maxValueBytes: number;
   readonly #work: WorkLimits;
   readonly #counters: ThreadCounters;
-  readonly #memory: SessionMemory | undefined;
+  readonly memory: SessionMemory | undefined;
   /** Absent if requests are not recorded. */
   readonly #tracking: TrackerDeps | undefined;
   readonly #stages: Stage[] = [];
@@ -115,7 +115,7 @@ export class Pipeline {
   #handOverStage: Stage | undefined;
 
   constructor(deps: PipelineDeps) {
-    this.#memory = deps.budget && new SessionMemory(deps.budget, deps.timers, () => this.sessions);
+    this.memory = deps.budget && new SessionMemory(deps.budget, deps.timers, () => this.sessions);
     this.#work = deps.work ?? DEFAULT_WORK_LIMITS;
     this.engineOptions = { ...deps, work: this.#work };
     this.turns = new FairQueue(deps.clock, deps.timers);
@@ -210,7 +210,7 @@ export class Pipeline {
 
   open(session: Session): void {
     const { protocol } = session;
-    session.memory = this.#memory;
+    session.memory = this.memory;
     if (protocol !== undefined && this.#tracking !== undefined)
       session.tracker = new RequestTracker(this.#tracking, protocol, session);
     this.#executor.open(session);

@@ -119,6 +119,7 @@ export class FrameFastPath {
   /** The frames of an unfinished message as they arrived, and the size of their payloads. */
   readonly #fragments: Uint8Array[] = [];
   #fragmentedBytes = 0;
+  #fragmentBufferBytes = 0;
 
   constructor(sink: FrameSink, maxPayloadBytes: number, sender: 'client' | 'server' = 'client') {
     this.#maskBit = sender === 'client' ? MASKED : 0;
@@ -129,6 +130,11 @@ export class FrameFastPath {
   /** Whether the last read has ended within a frame. */
   get isWithinFrame(): boolean {
     return this.#partial !== undefined;
+  }
+
+  /** The size of the buffers that hold an unfinished message. */
+  get memoryBytes(): number {
+    return this.#fragmentBufferBytes + (this.#partial?.bytes.length ?? 0);
   }
 
   /** Takes the next bytes of the connection. They are modified, and not retained. */
@@ -202,7 +208,9 @@ export class FrameFastPath {
     else {
       // The buffer of a frame that was split across reads is not used again.
       const frame = bytes.subarray(at, end);
-      this.#fragments.push(bytes === this.#partial?.bytes ? frame : copyOf(frame));
+      const kept = bytes === this.#partial?.bytes ? frame : copyOf(frame);
+      this.#fragments.push(kept);
+      this.#fragmentBufferBytes += kept.buffer.byteLength;
       this.#fragmentedBytes += payloadBytes;
       if (isLast) this.#joinFragments();
     }
@@ -219,12 +227,13 @@ export class FrameFastPath {
   #joinFragments(): void {
     const payloads = this.#fragments.splice(0).map((it) => this.#payloadOf(it, 0, it.length));
     const { buffer, byteOffset, length } = Buffer.concat(payloads);
-    this.#fragmentedBytes = 0;
+    this.#fragmentedBytes = this.#fragmentBufferBytes = 0;
     this.#sink.onMessage(new Uint8Array(buffer, byteOffset, length));
   }
 
   #passOnForGood(): void {
     this.#otherBytes = Number.POSITIVE_INFINITY;
+    this.#fragmentBufferBytes = 0;
     for (const fragment of this.#fragments.splice(0)) this.#sink.onOtherBytes(fragment);
   }
 

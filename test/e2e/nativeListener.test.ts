@@ -137,6 +137,29 @@ describe.runIf(HAS_NATIVE)('the native listener', () => {
     expect(poll().opened).toEqual([BY_WS]);
   });
 
+  it.each(['its client leaves', 'its request is refused'])(
+    'begins one TLS handshake of an address at a time, and the next once %s',
+    async (end) => {
+      const { port, state, poll } = await listen({ cert, key });
+      const options = {
+        port,
+        host: HOST,
+        servername: 'localhost',
+        ca,
+        ALPNProtocols: ALPN_PROTOCOLS,
+      };
+      const first = connectTls(options).on('error', ignore).resume();
+      await expect.poll(() => poll() && first.authorized).toBe(true);
+      const second = connectTls(options).on('error', ignore);
+      onTestFinished(() => void second.destroy());
+      second.write(UPGRADE);
+      await expect.poll(() => state.polls.length).toBe(1);
+      if (end === 'its client leaves') first.destroy();
+      else first.write('GET / HTTP/1.1\r\nHost: localhost\r\n\r\n');
+      await expect.poll(() => poll().opened).toEqual([BY_UWS]);
+    },
+  );
+
   it('waits for a request that comes late and in parts', async () => {
     const { state, open, poll } = await listen();
     const socket = open();

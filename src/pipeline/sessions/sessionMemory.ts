@@ -7,19 +7,20 @@
 
 import { coalesce } from '../../base/coalesce.js';
 import { Usage } from '../../base/sharedPool.js';
+import { SlotTable } from '../../base/slotTable.js';
 import type { Timers } from '../../base/timers.js';
 import { userOf } from '../../security/clientPrincipal.js';
 import type { Principal } from '../../security/principal.js';
 
 /** One thread's share of the process budget. */
 export interface SessionMemoryLimits {
-  /** Queued requests, and held or unread responses. */
+  /** Unfinished and queued requests, and held or unread responses. */
   readonly connectionBytes: number;
   /** Requests that wait for other nodes. */
   readonly waitingBytes: number;
 }
 
-/** A session, as far as its memory is concerned. */
+/** A session or an HTTP request, as far as its memory is concerned. */
 export interface Evictable {
   readonly principal: Principal;
   readonly memoryBytes: number;
@@ -39,6 +40,7 @@ export class SessionMemory {
   readonly #limits: SessionMemoryLimits;
   readonly #evictSoon: () => void;
   readonly #sessions: () => readonly (Evictable | undefined)[];
+  readonly #others = new SlotTable<Evictable>();
   #addedBytes = 0;
   #reservedBytes = 0;
 
@@ -71,6 +73,12 @@ export class SessionMemory {
     this.#reservedBytes -= bytes;
   }
 
+  /** Counts a holder of memory that is no session, until the returned function is called. */
+  add(holder: Evictable): () => void {
+    const slot = this.#others.add(holder);
+    return () => this.#others.delete(slot);
+  }
+
   /** Notes that a session has buffered `bytes` more. Never closes a session during the call. */
   onBuffered(bytes: number): void {
     this.#addedBytes += bytes;
@@ -79,7 +87,7 @@ export class SessionMemory {
 
   #evictLargest(): void {
     this.#addedBytes = 0;
-    const holders = this.#sessions().flatMap((session) => {
+    const holders = [...this.#sessions(), ...this.#others].flatMap((session) => {
       const bytes = session?.memoryBytes ?? 0;
       return session === undefined || bytes === 0 ? [] : [{ session, bytes, userBytes: 0 }];
     });

@@ -7,6 +7,8 @@
  * unwanted body the reply ends regardless.
  */
 
+import { FrameWriter } from '../../protocol/frameWriter.js';
+
 /** Maximum bytes discarded before ending the reply to a client that is still sending. */
 const LINGER_BYTES = 64 * 1024 * 1024;
 
@@ -16,13 +18,19 @@ export class RequestBody {
   #pending: boolean;
   #collector: ((body: Uint8Array | undefined) => void) | undefined;
   #limitBytes = 0;
-  #chunks: Uint8Array[] = [];
+  /** Most bodies are one chunk. Further ones are copied, because each may be a single byte. */
+  #first: Uint8Array = EMPTY;
+  #joined: FrameWriter | undefined;
   #bytes = 0;
   #onRead: (() => void) | undefined;
   #sink: ((chunk: Uint8Array, isLast: boolean) => void) | undefined;
   /** `expected` is whether the headers announce a body. */
   constructor(expected: boolean) {
     this.#pending = expected;
+  }
+
+  get memoryBytes(): number {
+    return this.#joined?.bytes.length ?? this.#first.length;
   }
 
   /** Calls `done` with the complete body, or with undefined as soon as it exceeds `limitBytes`. */
@@ -68,15 +76,25 @@ export class RequestBody {
       this.#complete(undefined);
       return;
     }
-    if (chunk.length > 0) this.#chunks.push(chunk);
+    if (this.#bytes === chunk.length) this.#first = chunk;
+    else if (chunk.length > 0) this.#join(chunk);
     if (!isLast) return;
-    this.#complete(this.#chunks.length === 1 ? this.#chunks[0] : Buffer.concat(this.#chunks));
+    const joined = this.#joined;
+    this.#complete(joined ? Buffer.from(joined.bytes.buffer, 0, joined.at) : this.#first);
+  }
+
+  #join(chunk: Uint8Array): void {
+    this.#joined ??= new FrameWriter(this.#bytes);
+    this.#joined.data(this.#first);
+    this.#joined.data(chunk);
+    this.#first = EMPTY;
   }
 
   #complete(body: Uint8Array | undefined): void {
     const collector = this.#collector;
     this.#collector = undefined;
-    this.#chunks = [];
+    this.#first = EMPTY;
+    this.#joined = undefined;
     collector?.(body);
   }
 }

@@ -8,6 +8,7 @@ import { Listener, type ListenerName, type SocketServer } from './listener.js';
 import { NodeServer } from './node/nodeServer.js';
 import { canHandOffSockets } from './socketHandOff.js';
 import { type LoadFailure, loadBinding } from './uws/binding.js';
+import { InputSampler } from './uws/hiddenInput.js';
 import { NativeServer } from './uws/nativeServer.js';
 import { createSocketBuffers } from './uws/socketBuffers.js';
 import { loadSocketCalls } from './uws/socketCalls.js';
@@ -39,8 +40,13 @@ async function loadNative(): Promise<ListenerFactory | LoadFailure> {
   if (calls === undefined) return { reason: `the native listener needs ${NEEDS_KOFFI}` };
   const binding = await loadBinding();
   if ('reason' in binding) return binding;
-  const createServer = (thread: ServerThread, tls?: TlsCredentials): SocketServer =>
-    new NativeServer({ binding, calls, thread, buffers: createSocketBuffers(thread.limits) }, tls);
+  const createServer = (thread: ServerThread, tls?: TlsCredentials): SocketServer => {
+    const { clock, timers, pipeline, limits } = thread;
+    const onBuffered = (bytes: number): void => pipeline.memory?.onBuffered(bytes);
+    const sampler = new InputSampler({ clock, timers, onBuffered });
+    const buffers = createSocketBuffers(limits);
+    return new NativeServer({ binding, calls, thread, buffers, sampler }, tls);
+  };
   return {
     name: 'native',
     forMainThread(thread, tls) {

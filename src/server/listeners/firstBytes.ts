@@ -5,8 +5,7 @@ import { ALPN_PROTOCOLS, SOCKET_PATH } from '../../protocol/wire.js';
 export type Purpose = 'websocket' | 'other' | 'incomplete';
 
 const REQUEST_LINE = `GET ${SOCKET_PATH} HTTP/1.1\r\n`;
-/** uWebSockets.js treats a request without a key of this length as plain HTTP. */
-const UPGRADE_HEADERS = [/\nupgrade: websocket\r/i, /\nsec-websocket-key: \S{24}\r/i];
+const UPGRADE_HEADER = /\nupgrade: websocket\r/i;
 
 const TLS_HANDSHAKE = '\x16';
 const TLS_RECORD_HEADER_BYTES = 5;
@@ -17,7 +16,12 @@ export function purposeOfPlainText(bytes: string): Purpose {
   const end = bytes.indexOf('\r\n\r\n');
   if (end < 0) return 'incomplete';
   const head = bytes.slice(0, end + 1);
-  return UPGRADE_HEADERS.every((header) => header.test(head)) ? 'websocket' : 'other';
+  return UPGRADE_HEADER.test(head) && webSocketKeyOf(head) !== undefined ? 'websocket' : 'other';
+}
+
+/** uWebSockets.js takes the first key, and treats the request as plain HTTP unless it is valid. */
+export function webSocketKeyOf(bytes: string): string | undefined {
+  return /\nsec-websocket-key:(?: (\S{24})\r)?/i.exec(bytes)?.[1];
 }
 
 export function purposeOfTls(bytes: string): Purpose {

@@ -148,6 +148,7 @@ export class Connection extends Session {
     if (this.#socket === undefined || this.isRevoked) return;
     if (this.#early !== undefined) {
       this.#keep(bytes, this.#early, limits.maxFrameBytes);
+      this.memory?.onBuffered(bytes.length);
       return;
     }
     if (bytes.length > limits.maxFrameBytes) this.#reject(CLOSE_TOO_BIG);
@@ -325,14 +326,20 @@ export class Connection extends Session {
   /** A peer is not counted: closing it would stop replication, and its send window bounds it. */
   override get memoryBytes(): number {
     if (this.isPeer) return 0;
-    const keptBytes = this.#unconfirmed?.bytes ?? 0;
-    return this.pipelineBytes + keptBytes + (this.#socket?.getBufferedAmount() ?? 0);
+    const keptBytes = (this.#unconfirmed?.bytes ?? 0) + (this.#early?.bytes ?? 0);
+    const outputBytes = this.#socket?.getBufferedAmount() ?? 0;
+    return this.pipelineBytes + keptBytes + this.#unfinishedBytes + outputBytes;
   }
 
-  /** A close frame would wait behind the unread responses, and keep them in memory. */
+  get #unfinishedBytes(): number {
+    return this.#socket?.getUnfinishedBytes?.() ?? 0;
+  }
+
+  /** An orderly close would keep the unread responses, or the unfinished message, in memory. */
   override evict(): void {
-    if ((this.#socket?.getBufferedAmount() ?? 0) === 0) this.overflow();
-    else this.#detach(CLOSE_SLOW_READER)?.close();
+    if ((this.#socket?.getBufferedAmount() ?? 0) > 0) this.#detach(CLOSE_SLOW_READER)?.close();
+    else if (this.#unfinishedBytes > 0) this.#detach(CLOSE_TOO_MUCH_PIPELINED)?.close();
+    else this.overflow();
   }
 
   /** Called when the output buffer has shrunk. */

@@ -21,6 +21,8 @@ export interface Socket {
   send(bytes: Uint8Array, isBinary: true): number;
   /** Bytes buffered because the other side is not reading. */
   getBufferedAmount(): number;
+  /** The memory of the message that is still arriving. It may take system calls. */
+  getUnfinishedBytes?(): number;
   /** uWebSockets.js has none. It reports no partial input, and its buffered amount is exact. */
   getProgress?(): Progress;
   /** The other side responds with a pong as soon as it has no partly sent frame. */

@@ -15,8 +15,8 @@
  *   counts as alive while its output buffer shrinks.
  *
  * One case is not detected: a fragmented message can stay unfinished while pongs are sent between
- * its fragments. That holds at most one frame's worth of memory, and only an authenticated client
- * can keep it up beyond the handshake timeout.
+ * its fragments. That holds at most one frame, which counts toward the thread's memory, and only an
+ * authenticated client can keep it up beyond the handshake timeout.
  *
  * Each tick checks all unauthenticated connections but only a fraction of the others, so that
  * thousands of idle connections are not pinged at once.

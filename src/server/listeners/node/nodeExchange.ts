@@ -1,6 +1,7 @@
 /** `HttpExchange` on top of node:http. */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { freeBuffer } from '../../../base/freeBuffer.js';
+import { type Principal, UNAUTHENTICATED } from '../../../security/principal.js';
 import type { RemoteEndpoint } from '../../../security/remoteEndpoint.js';
 import { copyOfShared } from '../../../store/sharedMemoryCopy.js';
 import type { FlowControl, ReplyStream } from '../../backup/streams.js';
@@ -70,6 +71,14 @@ export class NodeExchange implements HttpExchange {
     if (!this.hasBody) return;
     request.on('data', (chunk: Buffer) => host.guard(() => this.#body.push(chunk, false)));
     request.on('end', () => host.guard(() => this.#body.push(EMPTY, true)));
+  }
+
+  get principal(): Principal {
+    return this.arrival?.principal ?? UNAUTHENTICATED;
+  }
+
+  get memoryBytes(): number {
+    return this.#body.memoryBytes;
   }
 
   remoteEndpoint(): RemoteEndpoint {

@@ -31,6 +31,8 @@ import { rejectUpgrade } from '../rejectUpgrade.js';
 import { TlsAcceptor } from '../tlsAcceptor.js';
 import { hasBody, NodeExchange, remoteEndpointOf } from './nodeExchange.js';
 import { NodeSocket } from './nodeSocket.js';
+import { PackedRequest } from './packedRequest.js';
+import { watchReceiver } from './receiverMemory.js';
 
 /** Matches uWebSockets.js. */
 const HEADERS_TIMEOUT_MS = 10_000;
@@ -46,7 +48,7 @@ const UPGRADE_CONSUMES_BODY = Number.parseInt(process.versions.node, 10) > 24;
 
 export class NodeServer implements SocketServer {
   readonly #thread: ServerThread;
-  readonly #server: Server;
+  readonly #server: Server<typeof PackedRequest>;
   readonly #sockets: WebSocketServer;
   readonly #guard: (work: () => void) => void;
   readonly #maxPayloadBytes: number;
@@ -79,6 +81,7 @@ export class NodeServer implements SocketServer {
       rejectUpgrade(stream, errorReply(400, 'BAD_REQUEST', message, [version]));
     });
     const options = {
+      IncomingMessage: PackedRequest,
       maxHeaderSize: MAX_HEADER_BYTES,
       headersTimeout: HEADERS_TIMEOUT_MS,
       keepAliveTimeout: thread.limits.httpIdleTimeoutMs,
@@ -146,14 +149,16 @@ export class NodeServer implements SocketServer {
    * Handles a request only after the previous reply on its connection has been sent. Otherwise
    * node:http would buffer every reply for a client that pipelines requests and never reads.
    */
-  #onRequest(request: IncomingMessage, response: ServerResponse): void {
+  #onRequest(request: PackedRequest, response: ServerResponse): void {
     const { socket } = request;
     const pending = this.#pending.get(socket) ?? this.#onFirstRequest(socket);
     const last = pending.at(-1);
+    request.memory = this.#thread.pipeline.memory;
     pending.push(response);
     response.on('close', () => pending.shift());
     const handle = (): void => {
       const exchange = new NodeExchange(request, response, this.#thread);
+      request.reader = exchange;
       this.#thread.router.handle(exchange);
     };
     if (pending.length > MAX_PIPELINED_REQUESTS) socket.destroy();
@@ -240,13 +245,15 @@ export class NodeServer implements SocketServer {
       const link = { socket, stream: stream as TLSSocket, role: 'responder', key } as const;
       exchangeKeyProofs(link, thread.clusterKeys, () => connection.end(CLOSE_GOING_AWAY));
     }
+    const onBuffered = (bytes: number): void => connection.memory?.onBuffered(bytes);
+    const receiver = watchReceiver(socket, stream, this.#maxPayloadBytes, onBuffered);
     // Bytes that came with the upgrade request are already queued for `ws`, and may end mid-frame.
-    if (stream instanceof DirectSocket && stream.readableLength === 0) {
-      this.#readDirectly(socket, stream, connection);
-    }
+    const isDirect = stream instanceof DirectSocket && stream.readableLength === 0;
+    const frames = isDirect ? this.#readDirectly(socket, stream, connection) : undefined;
+    adapter.getUnfinishedBytes = () => receiver.memoryBytes + (frames?.memoryBytes ?? 0);
   }
 
-  #readDirectly(socket: WebSocket, stream: DirectSocket, connection: Connection): void {
+  #readDirectly(socket: WebSocket, stream: DirectSocket, connection: Connection): FrameFastPath {
     const onMessage = (payload: Uint8Array): void => {
       // `ws` may have closed the connection earlier in this read, after too many pings.
       if (socket.readyState === WebSocket.OPEN) connection.receive(payload);
@@ -257,11 +264,14 @@ export class NodeServer implements SocketServer {
     stream.reader = (buffer, length) => {
       const bytes = buffer.subarray(0, length);
       try {
+        const before = frames.memoryBytes;
         frames.read(bytes);
+        if (frames.memoryBytes > before) connection.memory?.onBuffered(frames.memoryBytes - before);
       } catch (error) {
         this.#thread.fail(error);
       }
     };
+    return frames;
   }
 
   close(): void {

@@ -29,6 +29,8 @@ function headerFor(payloadBytes: number): Uint8Array {
 
 /** Adapts a `ws` WebSocket to the `Socket` interface. */
 export class NodeSocket implements Socket {
+  /** Set by the server, which reads the socket. */
+  getUnfinishedBytes = (): number => 0;
   readonly #socket: WebSocket;
   readonly #stream: TcpSocket;
   readonly #descriptor: number;

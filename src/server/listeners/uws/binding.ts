@@ -21,12 +21,16 @@ export interface UserData {
   adapter: Adapter | undefined;
   readonly initiator: Initiator;
   readonly isPeerLink: boolean;
+  /** It is -1 if it is not known. */
+  readonly descriptor: number;
 }
 
 /** Receives the events of a WebSocket. */
 export interface Adapter {
   readonly connection: Connection | undefined;
   receive(message: Uint8Array, isBinary: boolean): void;
+  /** Called for each ping and pong. */
+  onControlFrame(payloadBytes: number): void;
   onDrain(): void;
   onClose(): void;
 }
@@ -40,6 +44,8 @@ export interface UwsRequest {
 
 /** Valid until the response has ended or the request is aborted. */
 export interface UwsResponse {
+  /** The 4 or 16 bytes of the address. */
+  getRemoteAddress(): ArrayBuffer;
   getRemoteAddressAsText(): ArrayBuffer;
   /** Exists only with TLS. The client's certificate in PEM, or the empty string. */
   getX509Certificate?(): string;
@@ -47,6 +53,9 @@ export interface UwsResponse {
   writeHeader(name: string, value: string): UwsResponse;
   end(body?: string | Uint8Array, closeConnection?: boolean): UwsResponse;
   close(): UwsResponse;
+  /** Calls back after the handler of the socket's next request, unless that has upgraded it. */
+  onData(callback: () => void): UwsResponse;
+  onAborted(callback: () => void): UwsResponse;
   upgrade(
     userData: UserData,
     key: string,
@@ -68,6 +77,7 @@ export interface UwsBehavior {
   readonly open: (socket: UwsSocket & UserData) => void;
   readonly message: (socket: UserData, message: ArrayBuffer, isBinary: boolean) => void;
   readonly drain: (socket: UserData) => void;
+  readonly ping: (socket: UserData, payload: ArrayBuffer) => void;
   readonly pong: (socket: UserData, payload: ArrayBuffer) => void;
   readonly close: (socket: UserData) => void;
 }

@@ -5,7 +5,7 @@
  *
  * Node cannot wait for bytes without reading them, so a silent socket is polled. With TLS, the ALPN
  * names decide: only the Node client offers `orlop.v1`, and keeps its records small enough for
- * uWebSockets.js.
+ * uWebSockets.js. A socket that the app cannot take yet is polled too.
  */
 import type { Socket } from 'node:net';
 import type { Timer } from '../../../base/timers.js';
@@ -13,30 +13,24 @@ import type { TlsCredentials } from '../../../security/tlsFiles.js';
 import { type Purpose, purposeOfPlainText, purposeOfTls } from '../firstBytes.js';
 import type { SocketServer } from '../listener.js';
 import { NodeServer } from '../node/nodeServer.js';
-import type { UwsApp } from './binding.js';
-import type { SocketCalls } from './socketCalls.js';
-import { type AppDeps, createApp } from './uwsApp.js';
+import { type AppDeps, createApp, type WebSocketApp } from './uwsApp.js';
 
 /** Node cannot wait for bytes without reading them, so a silent socket is polled for this long. */
 const MAX_WAIT_MS = 1000;
 const MAX_POLL_INTERVAL_MS = 16;
 
-export interface NativeServerDeps extends AppDeps {
-  readonly calls: SocketCalls;
-}
-
 export class NativeServer implements SocketServer {
-  readonly #deps: NativeServerDeps;
+  readonly #deps: AppDeps;
   readonly #node: NodeServer;
   readonly #purposeOf: (bytes: string) => Purpose;
   /** By descriptor, the next poll of each socket whose purpose is not yet known. */
   readonly #waiting = new Map<number, Timer>();
-  #app: UwsApp;
+  #app: WebSocketApp;
   /** An app cannot change its certificate, so those before a reload keep their open sockets. */
-  readonly #earlierApps: UwsApp[] = [];
+  readonly #earlierApps: WebSocketApp[] = [];
 
   /** Throws `InputError` if `tls` cannot be used. */
-  constructor(deps: NativeServerDeps, tls?: TlsCredentials) {
+  constructor(deps: AppDeps, tls?: TlsCredentials) {
     this.#deps = deps;
     this.#app = createApp(deps, tls);
     this.#node = new NodeServer(deps.thread, tls);
@@ -55,10 +49,10 @@ export class NativeServer implements SocketServer {
     const { calls } = this.#deps;
     const bytes = calls.peek(descriptor);
     const purpose = bytes === undefined ? 'other' : this.#purposeOf(bytes);
-    if (purpose === 'incomplete' && this.#tryWait(descriptor, waitedMs)) return;
     const address = purpose === 'websocket' ? calls.remoteAddress(descriptor) : undefined;
-    if (address === undefined) this.#node.adopt(descriptor);
-    else this.#app.adoptSocket(descriptor, address);
+    if (address !== undefined && this.#app.tryAdopt(descriptor, address, bytes ?? '')) return;
+    const mayWait = purpose === 'incomplete' || address !== undefined;
+    if (!mayWait || !this.#tryWait(descriptor, waitedMs)) this.#node.adopt(descriptor);
   }
 
   /** A waiting socket counts as open. It may not use the reserve, whose rules need its address. */

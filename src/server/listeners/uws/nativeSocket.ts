@@ -11,6 +11,7 @@ import { MIN_FRAGMENT_BYTES } from '../../../sockets/frameFastPath.js';
 import type { Connection } from '../../websocket/connection.js';
 import { BUFFERED, DROPPED, SENT, type Socket } from '../../websocket/socket.js';
 import type { UwsSocket } from './binding.js';
+import type { HiddenInput } from './hiddenInput.js';
 
 /** The memory of a waiting message besides its bytes. */
 const WAITING_OVERHEAD_BYTES = 192;
@@ -30,6 +31,7 @@ export class NativeSocket implements Socket {
   connection: Connection | undefined;
   readonly #socket: UwsSocket;
   readonly #buffers: SocketBuffers;
+  readonly #input: HiddenInput | undefined;
   /** The sizes that the buffers in uWebSockets.js may keep. */
   #inputBytes = MIN_FRAGMENT_BYTES;
   #outputBytes = MIN_FRAGMENT_BYTES;
@@ -40,19 +42,29 @@ export class NativeSocket implements Socket {
   #sentBytes = 0;
   #isDraining = false;
 
-  constructor(socket: UwsSocket, buffers: SocketBuffers) {
+  constructor(socket: UwsSocket, buffers: SocketBuffers, input?: HiddenInput) {
     this.#socket = socket;
+    this.#input = input;
     this.#buffers = buffers;
   }
 
   /** `message` is a view of the buffer in uWebSockets.js, which has no further use for it. */
   receive(message: Uint8Array, isBinary: boolean): void {
+    this.#input?.onMessage(message.length);
     if (isBinary) this.connection?.receive(message);
     else this.connection?.receiveText();
     // A socket that has closed meanwhile has freed the buffer.
     if (message.length <= this.#inputBytes || this.connection === undefined) return;
     if (this.#tryTake(message.length - this.#inputBytes)) this.#inputBytes = message.length;
     else this.#buffers.discard(message);
+  }
+
+  onControlFrame(payloadBytes: number): void {
+    this.#input?.onControlFrame(payloadBytes);
+  }
+
+  getUnfinishedBytes(): number {
+    return this.#input?.bytes ?? 0;
   }
 
   /** Peers are few and always busy, so idle clients must not slow them down. */

@@ -1,4 +1,4 @@
-/** The system calls that inspect a socket while it is only a descriptor. They need koffi. */
+/** The system calls that inspect a socket by its descriptor. They need koffi. */
 import { loadNativeFunction } from '../../../base/ffi.js';
 import { MAX_HEADER_BYTES } from '../../http/exchange.js';
 
@@ -8,6 +8,12 @@ const MSG_PEEK = 2;
 const IPV4_SOCKADDR_BYTES = 16;
 const IPV6_SOCKADDR_BYTES = 28;
 
+/** Those of Linux. `tcp_info` is read up to its field `tcpi_bytes_received`. */
+const IPPROTO_TCP = 6;
+const TCP_INFO = 11;
+const BYTES_RECEIVED_AT = 128;
+const FIONREAD = 0x541b;
+
 export interface SocketCalls {
   /**
    * The bytes that have arrived, in Latin-1, which stay in the socket. Undefined if the client has
@@ -16,6 +22,25 @@ export interface SocketCalls {
   peek(descriptor: number): string | undefined;
   /** The 4 or 16 bytes of the client's IP address. Undefined if the connection has been reset. */
   remoteAddress(descriptor: number): Uint8Array | undefined;
+  /** The bytes that the process has read from a connection so far. Always 0 except on Linux. */
+  readBytes(descriptor: number): number;
+}
+
+function loadReadBytes(): SocketCalls['readBytes'] {
+  const getsockopt = loadNativeFunction(
+    'int getsockopt(int socket, int level, int name, void *value, void *length)',
+  );
+  const ioctl = loadNativeFunction('int ioctl(int socket, unsigned long request, void *value)');
+  if (process.platform !== 'linux' || !getsockopt || !ioctl) return () => 0;
+  const info = new BigUint64Array(BYTES_RECEIVED_AT / 8 + 1);
+  const word = new Int32Array(1);
+  return (descriptor) => {
+    word[0] = info.byteLength;
+    if (getsockopt(descriptor, IPPROTO_TCP, TCP_INFO, info, word) !== 0) return 0;
+    // Bytes that arrive between the two calls make the result too low, and never too high.
+    if (ioctl(descriptor, FIONREAD, word) !== 0) return 0;
+    return Number(info[BYTES_RECEIVED_AT / 8]) - word[0];
+  };
 }
 
 export function loadSocketCalls(): SocketCalls | undefined {
@@ -24,6 +49,7 @@ export function loadSocketCalls(): SocketCalls | undefined {
   if (recv === undefined || getpeername === undefined) return undefined;
   const buffer = Buffer.alloc(MAX_HEADER_BYTES);
   return {
+    readBytes: loadReadBytes(),
     peek(descriptor) {
       // An error is reported only once. The next call finds the end of the connection.
       const length = recv(descriptor, buffer, buffer.length, MSG_PEEK);

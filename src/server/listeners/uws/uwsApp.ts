@@ -1,4 +1,10 @@
-/** A uWebSockets.js app that serves WebSockets, and no other HTTP request. */
+/**
+ * A uWebSockets.js app that serves WebSockets, and no other HTTP request.
+ *
+ * `HiddenInput` needs the descriptor of each WebSocket, which uWebSockets.js does not report. So
+ * the descriptor is kept under a name that is known both before the handshake and at its end: the
+ * WebSocket key or, since TLS hides that, the client's address. One socket at a time has a name.
+ */
 import type { Limits } from '../../../pipeline/sessions/limits.js';
 import { SOCKET_PATH, SUBPROTOCOL } from '../../../protocol/wire.js';
 import { PEER_LINK_HEADER, type RemoteEndpoint } from '../../../security/remoteEndpoint.js';
@@ -7,23 +13,37 @@ import { type Reply, readHeaders } from '../../http/exchange.js';
 import { errorReply } from '../../http/replies.js';
 import { NO_SUBPROTOCOL, offersSubprotocol } from '../../http/subprotocol.js';
 import type { ServerThread } from '../../serverThread.js';
+import { webSocketKeyOf } from '../firstBytes.js';
 import { statusLine } from '../rejectUpgrade.js';
 import type {
   UserData,
-  UwsApp,
   UwsBehavior,
   UwsBinding,
   UwsRequest,
   UwsResponse,
+  UwsSocket,
 } from './binding.js';
+import { HiddenInput, type InputSampler } from './hiddenInput.js';
 import { NativeSocket, type SocketBuffers } from './nativeSocket.js';
+import type { SocketCalls } from './socketCalls.js';
 import { createSslApp } from './sslApp.js';
 
 export interface AppDeps {
   readonly binding: UwsBinding;
   readonly thread: ServerThread;
   readonly buffers: SocketBuffers;
+  readonly calls: SocketCalls;
+  readonly sampler: InputSampler;
 }
+
+export interface WebSocketApp {
+  /** See `UwsApp.adoptSocket`. Returns false while a handshake of the same name is under way. */
+  tryAdopt(descriptor: number, address: Uint8Array, firstBytes: string): boolean;
+  close(): void;
+}
+
+/** Ends the handshake of an upgrade request, and returns the descriptor of its socket. */
+type TakeDescriptor = (response: UwsResponse, request: UwsRequest) => number;
 
 /**
  * uWebSockets.js drops a connection without a close code if a message exceeds its limit. Its limit
@@ -74,6 +94,7 @@ function upgrade(
   response: UwsResponse,
   request: UwsRequest,
   context: unknown,
+  descriptor: number,
 ): void {
   const head = {
     headers: readHeaders(new Proxy({}, { get: (_, name: string) => request.getHeader(name) })),
@@ -83,9 +104,18 @@ function upgrade(
   const admission = thread.admit(head, isPeerLink);
   if ('reply' in admission) reject(response, admission.reply);
   else if (offersSubprotocol(request.getHeader('sec-websocket-protocol'))) {
-    const userData = { adapter: undefined, initiator: admission.initiator, isPeerLink };
+    const userData = { adapter: undefined, initiator: admission.initiator, isPeerLink, descriptor };
     response.upgrade(userData, request.getHeader('sec-websocket-key'), SUBPROTOCOL, '', context);
   } else reject(response, NO_SUBPROTOCOL);
+}
+
+function open({ thread, buffers, calls, sampler }: AppDeps, socket: UwsSocket & UserData): void {
+  const { descriptor, initiator, isPeerLink } = socket;
+  const input = new HiddenInput(() => calls.readBytes(descriptor), thread.clock);
+  const adapter = new NativeSocket(socket, buffers, input);
+  socket.adapter = adapter;
+  adapter.connection = thread.open(adapter, initiator, isPeerLink);
+  adapter.connection?.onRelease(sampler.add(input));
 }
 
 /**
@@ -98,7 +128,8 @@ function idleSeconds({ frameTimeoutMs }: Limits): number {
 }
 
 /** The handlers must not throw: an exception inside uWebSockets.js kills the process. */
-function createBehavior({ binding, thread, buffers }: AppDeps): UwsBehavior {
+function createBehavior(deps: AppDeps, take: TakeDescriptor): UwsBehavior {
+  const { binding, thread, buffers } = deps;
   const { maxFrameBytes } = thread.limits;
   return {
     compression: binding.DISABLED,
@@ -109,17 +140,15 @@ function createBehavior({ binding, thread, buffers }: AppDeps): UwsBehavior {
     // `Timeouts` pings sooner, unless the frame timeout exceeds the maximum idle timeout.
     sendPingsAutomatically: true,
     upgrade: (response, request, context) =>
-      thread.guard(() => upgrade(thread, response, request, context)),
-    open: (socket) =>
-      thread.guard(() => {
-        const adapter = new NativeSocket(socket, buffers);
-        socket.adapter = adapter;
-        adapter.connection = thread.open(adapter, socket.initiator, socket.isPeerLink);
-      }),
+      thread.guard(() => upgrade(thread, response, request, context, take(response, request))),
+    open: (socket) => thread.guard(() => open(deps, socket)),
     message: (socket, message, isBinary) => receive(thread, socket, message, isBinary),
     drain: (socket) => thread.guard(() => socket.adapter?.onDrain()),
-    pong: (socket, payload) =>
-      thread.guard(() => socket.adapter?.connection?.receivePong(new Uint8Array(payload))),
+    ping: (socket, payload) => socket.adapter?.onControlFrame(payload.byteLength),
+    pong: (socket, payload) => {
+      socket.adapter?.onControlFrame(payload.byteLength);
+      thread.guard(() => socket.adapter?.connection?.receivePong(new Uint8Array(payload)));
+    },
     close: (socket) => {
       thread.reserve.removeSocket();
       thread.guard(() => socket.adapter?.onClose());
@@ -142,18 +171,46 @@ function receive(
 }
 
 /** Throws `InputError` if `tls` cannot be used. */
-export function createApp(deps: AppDeps, tls?: TlsCredentials): UwsApp {
+export function createApp(deps: AppDeps, tls?: TlsCredentials): WebSocketApp {
   const { binding, thread } = deps;
+  const handshakes = new Map<string, number>();
+  const nameOf = (address: Uint8Array, key = ''): string => (tls ? address.join() : key);
+  /** The socket that is being adopted. */
+  let adopted = { name: '', descriptor: -1 };
+  const beginHandshake = (response: UwsResponse): void => {
+    const { name, descriptor } = adopted;
+    handshakes.set(name, descriptor);
+    // One of the two is called unless the socket is upgraded.
+    const end = (): void => void (handshakes.get(name) === descriptor && handshakes.delete(name));
+    response.onAborted(end).onData(end);
+  };
+  const take: TakeDescriptor = (response, request) => {
+    const address = new Uint8Array(response.getRemoteAddress());
+    const name = nameOf(address, request.getHeader('sec-websocket-key'));
+    const descriptor = handshakes.get(name) ?? -1;
+    handshakes.delete(name);
+    return descriptor;
+  };
   const count = (response: UwsResponse, change: number): void => {
     if (change < 0) thread.reserve.removeSocket();
     else {
       const address = addressOf(response);
       // Without an address, no firewall rule could match the client.
       if (!thread.reserve.addSocket(() => address) || address === '') response.close();
+      else beginHandshake(response);
     }
   };
-  return (tls === undefined ? binding.App() : createSslApp(binding, tls))
+  const app = (tls === undefined ? binding.App() : createSslApp(binding, tls))
     .filter(count)
-    .ws(SOCKET_PATH, createBehavior(deps))
+    .ws(SOCKET_PATH, createBehavior(deps, take))
     .any('/*', (response) => reject(response, NOT_AN_UPGRADE));
+  return {
+    tryAdopt(descriptor, address, firstBytes) {
+      adopted = { name: nameOf(address, webSocketKeyOf(firstBytes)), descriptor };
+      if (handshakes.has(adopted.name)) return false;
+      app.adoptSocket(descriptor, address);
+      return true;
+    },
+    close: () => void app.close(),
+  };
 }
