@@ -240,7 +240,7 @@ export class View {
     const { context, timers, tracer, control, changes, flights } = this.shared;
     const { nearCaches, router, held } = this.shared;
     const { database, level, near, counters } = this.scope;
-    const submit: Send = (request, read, options) => submitter.failFast(request, read, options);
+    const submit = submitter.failFast.bind(submitter);
     const emit = safeListener(context.onEvent);
     return new ReadThrough({
       clock: context.clock,

@@ -27,7 +27,7 @@ export function entryRequest(key: Key): Request {
 
 /** The stale period of an entry whose inner value the node has sent, in response to a plain GET. */
 export function stalePeriodOf(response: ResponseReader): number {
-  return Number(response.cursor() ?? 0);
+  return response.cursorNumber();
 }
 
 /** Copies the item of a response. A plain value becomes an entry without tags. */

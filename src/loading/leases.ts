@@ -50,7 +50,12 @@ type ReadResult<T> = (response: ResponseReader) => T;
 export interface LeaseDeps extends Pick<Runtime, 'clock' | 'timers'> {
   readonly leases: Leases;
   /** Sends a request. It fails instead of waiting for a failed node, and `read` may run later. */
-  submit<T>(request: Request, read: ReadResult<T>, options: CallOptions): Promise<T>;
+  submit<T>(
+    request: Request,
+    read: ReadResult<T>,
+    options: CallOptions,
+    nowMs?: number,
+  ): Promise<T>;
   /** Sends a write. It ignores the circuit breaker, because other clients wait for this write. */
   store(request: Request, options: CallOptions): Promise<boolean>;
   /** Like `store`, for a renewal. It need not keep its order with other requests. */

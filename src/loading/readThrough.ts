@@ -171,13 +171,14 @@ export class ReadThrough {
     const { flights, clock, misses } = this.#deps;
     const { work } = flights;
     const number = ++flights.lastCall;
-    const deadlineMs = clock.monotonicMs() + policy.hardMs;
-    const reading = this.#lookUp(key, codec, policy);
+    const startMs = clock.monotonicMs();
+    const reading = this.#lookUp(key, codec, policy, startMs);
     const early = misses.expectsMiss ? this.#leaseEarly(key, codec, policy) : undefined;
     work.begin();
     const onRead = (result: unknown, hasFailed?: boolean): unknown => {
       if (hasFailed || result instanceof NoHit) {
         if (result === UNREAD) this.#expectsTags = true;
+        const deadlineMs = startMs + policy.hardMs;
         const call = { key, codec, policy, loader, batchKey, number, deadlineMs, work };
         return this.#serve(call, hasFailed ? outageOf(result) : (result as NoHit), early, trace);
       }
@@ -191,7 +192,7 @@ export class ReadThrough {
   }
 
   /** Resolves to a fresh value, or else to a `NoHit`. */
-  #lookUp(key: Key, codec: Codec, policy: LoadPolicy): Promise<unknown> {
+  #lookUp(key: Key, codec: Codec, policy: LoadPolicy, nowMs: number): Promise<unknown> {
     const { tags, clock } = this.#deps;
     if (tags !== undefined && (this.#expectsTags || policy.tags.length > 0))
       return this.#lookUpTagged(tags, key, codec, policy);
@@ -200,7 +201,7 @@ export class ReadThrough {
       reader = { codec, policy, read: hitReader(codec, policy, clock) };
       this.#lastReader = reader;
     }
-    return this.#deps.submit(getRequest(key, true), reader.read, policy.call);
+    return this.#deps.submit(getRequest(key, true), reader.read, policy.call, nowMs);
   }
 
   async #lookUpTagged(tags: TagStore, key: Key, codec: Codec, policy: LoadPolicy) {

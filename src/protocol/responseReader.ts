@@ -148,6 +148,14 @@ export class ResponseReader {
     return this.view.getBigUint64(this.#fieldsAt + FIELD_BYTES * before, true);
   }
 
+  /** Like `cursor`, for a duration, without the cost of a bigint. 0 if the response has none. */
+  cursorNumber(): number {
+    if ((this.flags & RESPONSE_CURSOR) === 0) return 0;
+    const before = countFields(this.flags & (RESPONSE_VERSION | RESPONSE_TTL));
+    const at = this.#fieldsAt + FIELD_BYTES * before;
+    return this.view.getUint32(at, true) + this.view.getUint32(at + 4, true) * TWO_32;
+  }
+
   /** The absolute expiry in Unix milliseconds, or 0 if the response carries none. */
   expiryMs(): number {
     if ((this.flags & RESPONSE_EXPIRY) === 0) return 0;

@@ -11,7 +11,7 @@ import { isRead, isReadModifyWrite, isWrite } from '../../protocol/commands.js';
 import type { ConsistencyLevel } from '../../protocol/consistencyLevel.js';
 import { TimeoutError } from '../../protocol/errors.js';
 import type { Request } from '../../protocol/request.js';
-import { NAMESPACE_STRONG } from '../../protocol/wire.js';
+import { NAMESPACE_STRONG, OP_GET } from '../../protocol/wire.js';
 import type { NearCache } from '../nearCache/nearCache.js';
 import { type CallOptions, changeOptions, levelNumber, timeoutOf } from '../options.js';
 import type { Peer } from '../routing/peer.js';
@@ -70,13 +70,19 @@ export class Submitter {
    * Like `call`, but rejects instead of waiting for a node whose circuit breaker is open, or for
    * the next master of the key. The request may then still run, and `read` with it.
    */
-  failFast<T>(request: Request, read: ReadResult<T>, options: CallOptions): Promise<T> {
+  failFast<T>(
+    request: Request,
+    read: ReadResult<T>,
+    options: CallOptions,
+    nowMs?: number,
+  ): Promise<T> {
     try {
       const { opcode, flags = 0 } = request;
-      const policy = this.#failFastPolicy(options, isRead(opcode));
-      return isReadModifyWrite(opcode, flags)
+      const isGet = opcode === OP_GET;
+      const policy = this.#failFastPolicy(options, isGet || isRead(opcode));
+      return !isGet && isReadModifyWrite(opcode, flags)
         ? this.#submitUntilMasterLost(request, read, options, policy)
-        : this.submit(request, read, options, policy);
+        : this.submit(request, read, options, policy, undefined, nowMs);
     } catch (error) {
       return Promise.reject(error);
     }
@@ -106,13 +112,14 @@ export class Submitter {
     return this.submit(request, read, options, this.policy(options, false));
   }
 
-  /** `peer` is the only node that can serve the request. */
+  /** `peer` is the only node that can serve the request. `nowMs` saves a look at the clock. */
   submit<T>(
     request: Request,
     read: ReadResult<T>,
     options: CallOptions | undefined,
     policy: CallPolicy,
     peer?: Peer,
+    nowMs = this.#shared.context.clock.monotonicMs(),
   ): Promise<T> {
     const { context, router, tracer, held } = this.#shared;
     const timeoutMs = timeoutOf(context, options);
@@ -123,7 +130,6 @@ export class Submitter {
         this.submit(request, read, { ...options, timeoutMs: leftMs }, policy, peer),
       );
     }
-    const nowMs = context.clock.monotonicMs();
     const { promise, resolve, reject } = withResolvers<T>();
     const contact = tracer?.tracesCalls ? {} : undefined;
     const isTraced = tracer !== undefined && contact !== undefined;
