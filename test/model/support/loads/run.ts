@@ -166,9 +166,15 @@ export class Run {
   #newValue<C extends Call | undefined>(key: string, call: C): Value & { call: C } {
     const { values } = this.history;
     const value = {
-      ...{ id: values.length, key, call, start: this.history.now(), freshUntilMs: Infinity },
-      ...{ tags: call?.options.tags ?? [], staleMs: call ? staleMsOf(call.options) : 0 },
-      ...{ isPrivate: false, hasFailed: false },
+      id: values.length,
+      key,
+      call,
+      start: this.history.now(),
+      freshUntilMs: Infinity,
+      tags: call?.options.tags ?? [],
+      staleMs: call ? staleMsOf(call.options) : 0,
+      isPrivate: false,
+      hasFailed: false,
     };
     values.push(value);
     return value;
