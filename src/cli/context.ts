@@ -66,8 +66,8 @@ export class CliCommand extends Command {
 
   /**
    * Refuses an empty value, as from an unset variable of the shell, which would select everything
-   * or nothing. Also refuses a second value, unless the flag's parser collects them: Commander would
-   * drop the first.
+   * or nothing. Also refuses a second value, unless the flag's parser collects them: Commander
+   * would drop the first.
    */
   override addOption(option: Option): this {
     let first: string | undefined;

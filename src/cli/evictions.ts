@@ -4,7 +4,7 @@ import { EVICTIONS_PATH, evictedBetween, evictionsIn } from '../protocol/http/om
 import type { ClientShell } from './connectionFlags.js';
 import { streamFromNode } from './nodeHttp.js';
 
-/** Runs `load`, and resolves to the copies evicted meanwhile, or to undefined if that is unknown. */
+/** Runs `load`, and resolves to the copies evicted meanwhile, if that is known. */
 export async function countEvictions(
   shell: ClientShell,
   load: () => Promise<unknown>,

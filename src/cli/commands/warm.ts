@@ -42,8 +42,8 @@ Examples:
 
 Keys that the target has are kept, so an interrupted run can be repeated. A key or tag that was
 deleted only on the target comes back, so run this before the target gets traffic. The exit code is
-1 if a key could not be copied, or if the target may have evicted keys. Strong keys are never copied;
-for 0, leave them out with --skip-strong, --database or --prefix.`;
+1 if a key could not be copied, or if the target may have evicted keys. Strong keys are never
+copied; for 0, leave them out with --skip-strong, --database or --prefix.`;
 
 const MAX_RATE = 100_000_000;
 const STRONG_NOTE = 'strong keys are not copied (use "orlop restore", or add --skip-strong)';
