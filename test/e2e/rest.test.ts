@@ -505,8 +505,11 @@ it('every route responds as the document says', async () => {
   await succeed('POST /cache/cluster/nodes', { id: 'b', weight: 2 });
   await succeed('GET /cache/partitioning');
 
+  // Only the loss of the casting vote needs a recovery. The requests go to the survivor.
+  const holder = (await succeed('GET /cache/cluster/status')).body.replication.casting_vote;
+  if (holder === 'a') [a, b] = [b, a];
   await b.stop('SIGKILL');
-  await succeed('POST /cache/cluster/recover', { lost: ['b'] });
+  await succeed('POST /cache/cluster/recover', { lost: [holder] });
   await succeed('GET /cache/cluster/status');
   await succeed('POST /cache/cluster/reset-shard', { shard: 0, confirm: [0] });
   const left = HTTP_ROUTES.map(({ method, path }) => `${method} ${path}`).filter(

@@ -266,8 +266,10 @@ describe('orlop strong', () => {
 });
 
 describe('orlop lock', () => {
-  const limits = ['--timeout', '30s', '--ttl', '2m'];
-  const lock = (name: string, ...rest: string[]) => ['lock', name, ...limits, ...rest];
+  const lock = (name: string, ...rest: string[]) => {
+    const ttl = rest.includes('--ttl') ? [] : ['--ttl', '2m'];
+    return ['lock', name, '--timeout', '30s', ...ttl, ...rest];
+  };
 
   /** Resolves once the script has printed something. `closed` also waits for its descendants. */
   async function hold(args: readonly string[], script: string, url = server.url) {

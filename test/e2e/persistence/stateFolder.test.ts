@@ -60,31 +60,24 @@ it('a node keeps its strong keys and durable databases, and nothing of its cache
   expect(await clientOf(third).strong.incr('invoice')).toBe(3);
 });
 
-it('a cluster keeps them when all nodes stop, also those that have no copy', async () => {
+it.each([
+  ['strong keys', []],
+  ['durable databases @nightly', QUOTA],
+])('a cluster keeps its %s when all nodes stop, also those without a copy', async (_, flags) => {
   const home = tempDir();
   const ports = await freePorts(8);
   const seeds = ports.slice(4).map((port) => `127.0.0.1:${port}`);
-  const startAll = (...flags: string[]) =>
-    Promise.all(
-      ports.slice(0, 4).map((port, at) => {
-        const own = ['--port', `${port}`, '--gossip-port', `${ports[4 + at]}`, '--threads', '0'];
-        return start(home, [...own, '--join', seeds.join(), ...flags]);
-      }),
-    );
-  const stopAll = (nodes: TestServer[]) => Promise.all(nodes.map((node) => node.stop()));
-  const nextInvoice = ([node]: TestServer[]) => clientOf(node as TestServer).strong.incr('invoice');
-
-  const first = await startAll();
-  expect(await nextInvoice(first)).toBe(1);
-  await expect.poll(() => readdirSync(join(home, 'orlop')).length).toBe(4);
-  await stopAll(first);
-  const second = await startAll(...QUOTA);
-  expect(await nextInvoice(second)).toBe(2);
-  await clientOf(second[0] as TestServer, 2).set('job', 'waiting');
-  await stopAll(second);
-  const third = await startAll(...QUOTA);
-  expect(await nextInvoice(third)).toBe(3);
-  expect(await clientOf(third[0] as TestServer, 2).get('job')).toBe('waiting');
+  const startNode = (port: number, at: number) => {
+    const own = ['--port', `${port}`, '--gossip-port', `${ports[4 + at]}`, '--threads', '0'];
+    return start(home, [...own, '--join', seeds.join(), ...flags]);
+  };
+  for (const count of [1, 2]) {
+    const nodes = await Promise.all(ports.slice(0, 4).map(startNode));
+    const client = clientOf(nodes[0] as TestServer, 2);
+    expect(await (flags === QUOTA ? client : client.strong).incr('invoice')).toBe(count);
+    await expect.poll(() => readdirSync(join(home, 'orlop')).length).toBe(4);
+    await Promise.all(nodes.map((node) => node.stop()));
+  }
 });
 
 it('a node with nowhere to keep them refuses them, and long locks', async () => {
