@@ -108,14 +108,22 @@ it('records the type of an error, but nothing that could quote a value', async (
 });
 
 it('keeps the further reads of tagged entries in the trace of their caller', async () => {
+  // A client with a near cache judges the tags itself.
+  const near = connect(server.url, { timeoutMs: 60_000, database: 3, nearCache: {} });
+  onTestFinished(() => near.close());
   await client.set('tagged', 1, { tags: ['tag'] });
+  await client.set('other', 1, { tags: ['other'] });
+  await client.set('warm', 1);
+  await expect.poll(() => near.get('warm').then(() => near.nearCache?.hits)).toBe(1);
   start();
   await Promise.all([
-    inSpan('one', () => client.get('tagged')),
-    inSpan('many', () => client.getMany(['tagged', 'none'])),
+    inSpan('plain', () => client.get('tagged')),
+    inSpan('one', () => near.get('tagged')),
+    inSpan('many', () => near.getMany(['other', 'none'])),
   ]);
+  expect(childrenOf('plain')).toEqual(['GET']);
   expect(childrenOf('one')).toEqual(['GET', 'GET', 'GET']);
-  expect(childrenOf('many')).toEqual(['GET', 'GET', 'BATCH GET']);
+  expect(childrenOf('many')).toEqual(['GET', 'GET', 'GET', 'GET']);
 });
 
 it('shows what getOrSet found, and nests the spans of its loader', async () => {
