@@ -36,6 +36,17 @@ export function connectDirectly(host: string | undefined, port: number): Reading
   return socket;
 }
 
+const NEVER_DETACHED = new ArrayBuffer(0);
+
+/**
+ * After each read, Node 24.24 asks whether the `buffer` of its target is detached, which throws for
+ * shared memory. The read itself does not use that property, so this view has another.
+ */
+function readTargetOf(bytes: Uint8Array): Uint8Array {
+  if (bytes.buffer instanceof ArrayBuffer) return bytes;
+  return Object.defineProperty(bytes.subarray(), 'buffer', { value: NEVER_DETACHED });
+}
+
 /** A socket over an open descriptor. It is an ordinary stream until `reader` is set. */
 export class DirectSocket extends Socket {
   /**
@@ -45,7 +56,8 @@ export class DirectSocket extends Socket {
   reader: ((buffer: Uint8Array, length: number) => void) | undefined;
 
   constructor(descriptor: number, buffer = READ_BUFFER) {
-    const onread = { buffer, callback: (length: number) => onRead(this, buffer, length) };
+    const callback = (length: number): boolean => onRead(this, buffer, length);
+    const onread = { buffer: readTargetOf(buffer), callback };
     // Node sets the last three itself, on a copy of this object. If it has to add them, V8 makes
     // new hidden classes for every socket.
     super({
