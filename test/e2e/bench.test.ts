@@ -52,7 +52,8 @@ describe('orlop bench', () => {
     onMeasuring?: (child: ChildProcess) => unknown,
   ): Promise<CliResult> {
     const target = ['--url', node.url, '--tls-ca', folder.write('ca.pem', ca), '--timeout', '60s'];
-    const common = ['--prefix', 'shop:', '--keys', '200', '--out', tempDir()];
+    const prefix = flags.includes('--prefix') ? [] : ['--prefix', 'shop:'];
+    const common = [...prefix, '--keys', '200', '--out', tempDir()];
     return orlop(['bench', ...target, ...common, ...flags.split(' ')], {
       variables: { ORLOP_AUTH_TOKEN: keyOf('shop') },
       onStart: (child) =>
