@@ -504,7 +504,6 @@ it('every route responds as the document says', async () => {
   await succeed('GET /v1/diagnostics/config');
   await succeed('POST /cache/cluster/nodes', { id: 'b', weight: 2 });
   await succeed('GET /cache/partitioning');
-
   // Only the loss of the casting vote needs a recovery. The requests go to the survivor.
   const holder = (await succeed('GET /cache/cluster/status')).body.replication.casting_vote;
   if (holder === 'a') [a, b] = [b, a];
