@@ -1,7 +1,7 @@
 /** Tags and namespaces on three node processes with two copies of each key. */
 import { randomUUID } from 'node:crypto';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { type Client, connect, type Loader, type Namespace } from '../../src/client/index.js';
 import type { StatsDocument } from '../../src/metrics/stats.js';
 import { encodeLevel } from '../../src/protocol/consistencyLevel.js';
@@ -507,6 +507,20 @@ describe('the key of a tag', () => {
       (hours % 2 ? client : other).set(`${hours}h`, 'v', { ttl: `${hours}h`, tags: ['contended'] });
     await Promise.all([1, 40, 3, 1000, 9, 100, 2].map(write));
     expect(await hoursOf('contended')).toBeGreaterThanOrEqual(1000);
+  });
+
+  it('leaves a volatile quota to the keys without a TTL', async () => {
+    const server = await startServer({ flags: ['--quota', '0=64kb:volatile'] });
+    onTestFinished(() => server.stop('SIGKILL').then(() => {}));
+    await using cache = connect(server.url, OPTIONS);
+    const page = (id: number, ttl: '1s' | '1h', html: string) =>
+      cache.getOrSet(`page:${id}`, () => html, { ttl, tags: [`order:${id}`] });
+    // Their tags take more than the quota.
+    const pages = 1500;
+    for (let id = 0; id < pages; id++) await page(id, '1s', 'old');
+    expect(await cache.set('lasting', 'v')).toBe(true);
+    await page(pages, '1h', 'first');
+    expect(await page(pages, '1h', 'second')).toBe('first');
   });
 });
 
