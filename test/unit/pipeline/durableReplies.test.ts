@@ -138,14 +138,13 @@ test('the pop of a blocked command waits for the log and for other stages', asyn
   expect(String(await replies)).toContain('job');
 });
 
-test('a direct write that cannot be logged gets no reply, and the next an error', async () => {
+test('a direct write that cannot be logged gets an error, and so does the next', async () => {
   const { node, walState } = await open();
   const { send, whenWithheld } = await redisClient(newNode(node) as CallFixture);
   const replies = send('set k v');
   await whenWithheld();
   node.store.rejectWrites(STATUS.DISK_FULL);
   walState.status = FULL;
-  await expect(replies).rejects.toThrow();
-  const next = await redisClient(node);
-  expect(String(await next.send('set k w'))).toMatch(/disk/i);
+  expect(String(await replies)).toMatch(/^-MISCONF /);
+  expect(String(await send('set k w'))).toMatch(/^-MISCONF /);
 });
