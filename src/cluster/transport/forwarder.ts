@@ -240,7 +240,7 @@ export class Forwarder {
 
   #addBatch(peer: PeerConnection, batch: RequestBatch, sender: Sender | undefined): boolean {
     const opcode = batch.frame[REQUEST_OPCODE_AT] ?? 0;
-    if (!this.#makeRoom(peer, opcode, batch.frame.length, sender)) return false;
+    if (!this.#makeRoom(peer, opcode, batch.frame.length, sender, batch.prefix)) return false;
     const { frame, nextId: firstId } = peer;
     frame.data(batch.frame);
     for (let at = frame.at - batch.frame.length; at < frame.at; ) {

@@ -4,6 +4,8 @@ import type { ResponseReader } from '../../protocol/responseReader.js';
 export interface RequestBatch {
   /** Whole requests, at least one, that fit a frame. Their ids are replaced. */
   readonly frame: Uint8Array;
+  /** A request that must start its frame, such as `FOR_MASTER`. */
+  readonly prefix?: Uint8Array | undefined;
   /** On the monotonic clock. */
   readonly deadlineMs: number;
   /** See `PendingRequest`. */

@@ -155,7 +155,7 @@ class RelayedRequest implements PendingRequest, LockingRequest {
 
 /** CALLs of one session for one master. */
 class RelayedBatch implements RequestBatch {
-  readonly fence = FOR_MASTER;
+  readonly prefix = FOR_MASTER;
   readonly waitsForBusyPeer = true;
   readonly owner: SessionRelay;
   readonly target: Member;
