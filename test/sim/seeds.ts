@@ -20,7 +20,7 @@ const SEEDS: Readonly<Record<string, number>> = {
   operator: bySet({ ci: 6, nightly: 200 }),
   combined: bySet({ ci: 1, nightly: 60 }),
   relay: bySet({ ci: 1, nightly: 100 }),
-  handover: bySet({ ci: 3, nightly: 100 }),
+  handover: bySet({ ci: 1, nightly: 100 }),
   kills: bySet({ ci: 4, nightly: 200 }),
   crash: bySet({ ci: 1, nightly: 100 }),
   sending: bySet({ ci: 12, nightly: 400 }),
