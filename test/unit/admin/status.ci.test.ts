@@ -424,12 +424,17 @@ describe('cluster status', () => {
     expect(issues).toEqual(['c is leaving, and waits for a to get its writes']);
   });
 
-  test('reports replication lag', () => {
-    const own = { keys: 0, memoryBytes: 0, uptimeMs: 0, lags: [{ id: 'c', ageMs: 6_000 }] };
+  test.each([
+    [6, false],
+    [2, true],
+  ])('reports replication lag of %i s (the peer is behind: %s)', (seconds, isBehind) => {
+    const lags = [{ id: 'c', ageMs: 1000 * seconds, isBehind }];
+    const own = { keys: 0, memoryBytes: 0, uptimeMs: 0, lags };
     const stats = new Map([['b', own]]);
     const { replication, health } = statusDocument(sourcesOf(three, all, { stats }));
     expect(replication.sync_status).toBe('lagging');
-    expect(health).toEqual({ overall: 'degraded', issues: ['c lacks writes that are 6 s old'] });
+    const issues = [`c lacks writes that are ${seconds} s old`];
+    expect(health).toEqual({ overall: 'degraded', issues });
   });
 
   test('is unavailable without a topology', () => {

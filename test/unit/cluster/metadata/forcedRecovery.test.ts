@@ -36,7 +36,7 @@ const onlyStandby = firstTopology([member('a', { weight: 0 }), member('b')]);
 
 test.each<[string, RecoveryInputs, RegExp]>([
   ['with a majority', inputs({ b: intact, c: intact }, 'de'), /majority .* is reachable/],
-  ['without confirmation', inputs({ b: intact }, ''), /"orlop cluster recover c,d,e"/],
+  ['without confirmation', inputs({ b: intact }, ''), /gives up the writes .* recover c,d,e"/],
   ['if a lost member is not named', inputs({ b: intact }, 'cd'), /recover c,d,e"/],
   ['if a survivor is named', inputs({ b: intact }, 'bcde'), /recover c,d,e"/],
   ['while a member is in doubt', { ...inputs({}, 'bcde'), isAlive: () => true }, /b does not/],
