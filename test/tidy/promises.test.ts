@@ -25,13 +25,21 @@ function textOf(node: ts.Node | undefined): string | undefined {
   return ts.isTemplateExpression(node) ? node.getText().slice(1, -1) : undefined;
 }
 
+/** Whether the callee is `.each` of a list in which every case is nightly. */
+function hasOnlyNightlyCases(callee: ts.Node): boolean {
+  const [cases] = ts.isCallExpression(callee) ? callee.arguments : [];
+  if (cases === undefined || !ts.isArrayLiteralExpression(cases)) return false;
+  return cases.elements.every((one) => one.getText().includes(NIGHTLY_TITLE));
+}
+
 /** Whether the title, or a test or suite around it, is nightly or has a condition. */
 function isLeftOut(title: ts.Node): boolean {
   const leavesOut = (node: ts.Node): boolean => {
     if (!ts.isCallExpression(node)) return textOf(node)?.includes(NIGHTLY_TITLE) ?? false;
     const [first] = node.arguments;
     const hasCondition = /^\w+\.(runIf|skipIf)\b/.test(node.expression.getText());
-    return hasCondition || (textOf(first)?.includes(NIGHTLY_TITLE) ?? false);
+    if (hasCondition || hasOnlyNightlyCases(node.expression)) return true;
+    return textOf(first)?.includes(NIGHTLY_TITLE) ?? false;
   };
   return ts.findAncestor(title, leavesOut) !== undefined;
 }
@@ -99,6 +107,7 @@ describe('the check of that table', () => {
     ['a.nightly.test.ts', "it('holds', f)", 'is left out'],
     ['a.test.ts', "it('holds @nightly', f)", 'is left out'],
     ['a.test.ts', "describe('all @nightly', () => it('holds', f))", 'is left out'],
+    ['a.test.ts', "describe.each(['a @nightly'])('%s', () => it('holds', f))", 'is left out'],
     ['a.test.ts', "it.runIf(isRoot)('holds', f)", 'is left out'],
   ])('refuses a test that is missing or left out (%#)', (name, text, problem) => {
     expect(problemOf({ path: `test/e2e/${name}`, text }, 'holds')).toContain(problem);

@@ -7,7 +7,7 @@ const TICK_MS = 100;
 
 /** A master with one large write for a peer, and an answer that waits for that write. */
 function withWaitingAnswer() {
-  const state = { nowMs: 0, hasHints: false, isAnswered: false, acknowledge: ignore };
+  const state = { nowMs: 0, hasHints: false, isAnswered: false, acknowledge: (): void => {} };
   const link = { writtenBytes: 0, whenSent: () => true };
   const sender = {
     connected: true,
