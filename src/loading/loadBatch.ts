@@ -138,8 +138,6 @@ export class LoadBatch<K> {
     const { batchScope, timers } = this.#deps;
     const keys = Array.from(byId.values(), ({ key }) => key);
     const context = contextOf(wanted, byId);
-    // The loader of one key can wait for itself only if that key depends on itself.
-    if (keys.length === 1) return this.#load(keys, context);
     const run: BatchRun = {};
     for (const { part } of wanted) part.run = run;
     const timer = timers.after(this.#hardMs, () => batchScope.leave(run));

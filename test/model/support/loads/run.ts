@@ -236,7 +236,7 @@ export class Run {
         call.keys,
         async (missing, { entry }) => {
           const finish = this.#beginLoad(call, missing, entry);
-          if (missing.length > 1 && this.#isOneIn(2)) await this.#readOwnKey(member, call, missing);
+          if (this.#isOneIn(2)) await this.#readOwnKey(member, call, missing);
           await this.#sleep(this.#pick(LOADER_MS));
           return finish();
         },
