@@ -2,7 +2,6 @@
 import { systemClock } from '../base/clock.js';
 import { cached } from '../base/memoize.js';
 import type { Client } from '../client/client.js';
-import { InvalidArgumentError } from '../protocol/errors.js';
 import {
   type AdapterOptions,
   fromDigits,
@@ -46,12 +45,11 @@ export class RateLimitStore {
   #twins: Twins | undefined;
   #keys: KeyNamespace;
   #windowMs = 0;
-  #needsPrefix = false;
 
   /**
    * The default prefix is `limit:WINDOW:LIMIT:`, so that different limiters do not share a counter.
-   * Further limiters with the same two get `limit:WINDOW:LIMIT#2:` and so on.
-   * Throws `InvalidArgumentError`.
+   * Further limiters with the same two get `limit:WINDOW:LIMIT#2:` and so on, or
+   * `limit:WINDOW:LIMIT#late:` once one of them has counted. Throws `InvalidArgumentError`.
    */
   constructor(client: Client, options?: AdapterOptions) {
     this.#keys = openNamespace(client, options, 'limit:');
@@ -64,35 +62,21 @@ export class RateLimitStore {
     return this.#keys.prefix;
   }
 
-  /**
-   * Called by express-rate-limit before any other method. Throws `InvalidArgumentError` if the
-   * store has no prefix, and one with the same window and limit is in use already.
-   */
+  /** Called by express-rate-limit before any other method. */
   init({ windowMs, limit }: LimiterOptions): void {
     this.#windowMs = fromDigits(windowMs);
     if (this.#allLimiters === undefined) return;
     const fixedLimit = typeof limit === 'function' ? undefined : fromDigits(limit);
     const name = `${this.#windowMs}:${fixedLimit ?? 'variable'}`;
     this.#twins = cached(this.#twinsByName, name, () => ({ count: 0, hasServed: false }));
-    // All instances create their limiters in the same order only at their start. A later one may be
-    // another route's, which needs its own counters, or be made for each request, which must share.
-    this.#needsPrefix = this.#twins.hasServed;
-    this.#checkPrefix();
-    const number = ++this.#twins.count;
-    this.#keys = this.#allLimiters.within(number === 1 ? `${name}:` : `${name}#${number}:`);
-  }
-
-  /** express-rate-limit only logs an error of `init`, so counting and clearing throw it again. */
-  #checkPrefix(): void {
-    if (!this.#needsPrefix) return;
-    throw new InvalidArgumentError(
-      'this limiter needs a prefix, because another with the same window and limit has already ' +
-        "counted requests: pass one such as { prefix: 'limit:login:' } to its RateLimitStore",
-    );
+    // All instances create their limiters in the same order only at their start, so later ones get
+    // no number. They share one name, because one that is made for each request would otherwise
+    // never refuse any. An error would be worse: with `passOnStoreError` it lifts the limit.
+    const place = this.#twins.hasServed ? 'late' : ++this.#twins.count;
+    this.#keys = this.#allLimiters.within(place === 1 ? `${name}:` : `${name}#${place}:`);
   }
 
   async increment(key: string): Promise<Hits> {
-    this.#checkPrefix();
     if (this.#twins !== undefined) this.#twins.hasServed = true;
     if (this.#keys.backlog.has(key)) await this.#keys.delete(key);
     // The middleware compares the count itself, because its limit can differ for each request.
@@ -120,8 +104,7 @@ export class RateLimitStore {
     await this.#keys.delete(key);
   }
 
-  async resetAll(): Promise<void> {
-    this.#checkPrefix();
-    await this.#keys.clear();
+  resetAll(): Promise<void> {
+    return this.#keys.clear();
   }
 }

@@ -380,18 +380,6 @@ function describeLimiters(servers: Servers): void {
     return store;
   }
 
-  it('asks for a prefix if a like limiter has counted already', async () => {
-    await servers.clear();
-    const client = await servers.connect();
-    await openLimits(client).increment('key');
-    const late = new RateLimitStore(client);
-    expect(() => late.init({ windowMs: 900_000, limit: 2 })).toThrow('needs a prefix');
-    await expect(late.increment('key')).rejects.toThrow('needs a prefix');
-    const other = new RateLimitStore(client);
-    other.init({ windowMs: 900_000, limit: 3 });
-    expect(await other.increment('key')).toMatchObject({ totalHits: 1 });
-  });
-
   it('does not count on from a counter that was reset during an outage', async () => {
     const { client, fail } = await servers.connectUnreliably();
     const store = openLimits(client);
