@@ -5,6 +5,7 @@
  *
  * Invariants: each version has at most one topology, and no topology demotes every member.
  */
+import { SUPPORTED_VERSIONS } from '../../src/base/clusterVersion.js';
 import { seededRandom } from '../../src/base/random.js';
 import { Controller } from '../../src/cluster/metadata/controller.js';
 import type { MetadataService } from '../../src/cluster/metadata/metadataService.js';
@@ -24,7 +25,12 @@ const FAULT_PHASE_MS = 90_000;
 const HEALING_MS = 60_000;
 const PROPOSAL_INTERVAL_MS = 1_000;
 const REPLACE_AFTER_MS = 15_000;
-const SETTINGS = { name: 'sim', partitioner: 'hash', replicas: 3 } as const;
+const SETTINGS = {
+  name: 'sim',
+  partitioner: 'hash',
+  replicas: 3,
+  clusterVersion: SUPPORTED_VERSIONS.highest,
+} as const;
 
 /** Checks every topology that any node learns. */
 class TopologyHistory {

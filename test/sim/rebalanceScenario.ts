@@ -11,6 +11,7 @@
  * with a newer topology applies the write, but its acknowledgement does not count.
  */
 
+import { SUPPORTED_VERSIONS } from '../../src/base/clusterVersion.js';
 import { seededRandom } from '../../src/base/random.js';
 import { slotOf } from '../../src/base/slot.js';
 import { interrupt, pause, suspend, type Task } from '../../src/base/task.js';
@@ -56,6 +57,7 @@ const KEYS = 300;
 const QUORUM_LOSS_WIPES = 2;
 const PAGE_KEYS = 40;
 const SETTINGS = {
+  clusterVersion: SUPPORTED_VERSIONS.highest,
   name: 'sim',
   strategy: 'multi-master',
   partitioner: 'hash',
