@@ -1,12 +1,16 @@
 /** A node with default settings stays within the memory limit of its container. */
+import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
-import { expect, test } from 'vitest';
+import { connect as connectTcp } from 'node:net';
+import { expect, onTestFinished, test } from 'vitest';
 import { WebSocket } from 'ws';
+import { ignore } from '../../src/base/ignore.js';
 import { OBJECT_BYTES } from '../../src/base/workBudget.js';
 import { connect } from '../../src/client/index.js';
 import { planMemory } from '../../src/config/processBudget.js';
 import { SOCKET_PATH, SUBPROTOCOL } from '../../src/protocol/wire.js';
 import { RespClient } from '../support/respClient.js';
+import { upTo } from '../support/stores.js';
 import { fetchNodes } from './support/cluster.js';
 import { hasMountNamespaces, withMemoryLimit } from './support/mountNamespace.js';
 import { freePorts } from './support/ports.js';
@@ -76,6 +80,45 @@ test.runIf(hasMountNamespaces)('while many clients do not read their responses',
   await cache.close();
   expect(peakMib).toBeLessThan(LIMIT_MIB);
 });
+
+/** Each opens a connection that does not read, and gives the function that asks for `k` often. */
+const NOT_READING: Record<string, (server: TestServer) => Promise<() => void>> = {
+  async Redis({ respPort }) {
+    const socket = connectTcp(respPort, '127.0.0.1').on('error', ignore);
+    onTestFinished(() => void socket.destroy());
+    socket.write('PING\r\n');
+    await once(socket, 'data');
+    return () => socket.pause().write('GET k\r\n'.repeat(200));
+  },
+  async WebSocket({ url }) {
+    const socket = new WebSocket(`${url}${SOCKET_PATH}`, SUBPROTOCOL).on('error', ignore);
+    onTestFinished(() => socket.terminate());
+    await once(socket, 'open');
+    socket.send(frameOf(hello()));
+    await once(socket, 'message');
+    socket.pause();
+    return () => socket.send(frameOf(...upTo(200).map((id) => get(id + 1, 'k'))));
+  },
+};
+
+test.runIf(process.platform === 'linux').each(Object.entries(NOT_READING))(
+  'while many %s clients that do not read send their requests at the same moment',
+  async (_, open) => {
+    const flags = ['--memory-limit', `${LIMIT_MIB}mb`, '--max-value', '4mb', '--resp-port', '0'];
+    const server = await startTemporaryServer({ flags });
+    const cache = connect(server.url, { timeoutMs: 60_000 });
+    onTestFinished(() => cache.close());
+    await cache.set('k', Buffer.alloc(100_000));
+    const senders = await Promise.all(upTo(100).map(() => open(server)));
+    // The node then finds all requests in one turn of its event loop.
+    process.kill(server.pid, 'SIGSTOP');
+    for (const send of senders) send();
+    process.kill(server.pid, 'SIGCONT');
+    for (const _ of upTo(200)) expect(await cache.get('k')).toHaveLength(100_000);
+    const status = readFileSync(`/proc/${server.pid}/status`, 'utf8');
+    expect(Number(/VmHWM:\s+(\d+)/.exec(status)?.[1]) / 1024).toBeLessThan(LIMIT_MIB);
+  },
+);
 
 test.runIf(hasMountNamespaces)('while clients fill their tables', async () => {
   const client = await RespClient.connect((await start('--resp-port', '0')).respPort, 3);

@@ -85,6 +85,11 @@ export class SessionMemory {
     if (this.#addedBytes >= CHECK_SHARE * this.#limits.connectionBytes) this.#evictSoon();
   }
 
+  /** Whether more has been buffered in this tick than fits at all. A check is then scheduled. */
+  get isOverrun(): boolean {
+    return this.#addedBytes > this.#limits.connectionBytes;
+  }
+
   #evictLargest(): void {
     this.#addedBytes = 0;
     const holders = [...this.#sessions(), ...this.#others].flatMap((session) => {

@@ -345,6 +345,11 @@ export class RespConnection
 
   /** Returns true if it has run out of input. */
   #runInput(holdsReplies: boolean, replyBuffer: Uint8Array | undefined): boolean {
+    // Each connection of a tick could otherwise fill its output before the first one is closed.
+    if (this.session.memory?.isOverrun) {
+      this.#processSoon();
+      return false;
+    }
     const input = this.#input;
     const access = this.access;
     // A command that has waited may have added requests.
