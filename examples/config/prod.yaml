@@ -97,7 +97,7 @@ max-value: 16mb
 # state-dir: ~/.local/state/orlop
 # false keeps strong keys and durable databases only in memory.
 # keep-state: true
-# false lets a node on loopback grant locks at once, although it finds no record of earlier ones.
+# false lets a node on loopback or with data-dir grant locks without a record of earlier ones.
 # lock-grace: true
 
 # always: writes are on disk before they are acknowledged. everysec: a power failure loses about one

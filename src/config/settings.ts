@@ -154,7 +154,7 @@ const data = {
   }),
   'lock-grace': setting(booleanField(), 'boolean', {
     defaultValue: true,
-    help: 'false lets a node on loopback grant locks at once, although it has no record of them',
+    help: 'false lets a node on loopback or with data-dir grant locks without a record of them',
   }),
   fsync: setting(choiceField(FSYNC_POLICIES), 'when', {
     defaultValue: 'everysec',

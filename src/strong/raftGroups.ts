@@ -37,6 +37,8 @@ export interface RaftGroupsDeps
   readonly log: Logger;
   /** The quota of all shards together. */
   readonly memoryBytes: number;
+  /** Whether a shard that begins empty may follow one whose disks are lost, with its locks. */
+  readonly mayFollowLostDisks?: boolean | undefined;
   /** While this returns true, the node may belong to another cluster, and requests wait. */
   readonly mayBeInOtherCluster?: (() => boolean) | undefined;
   /** Whether a node has missed a probe of gossip. */
@@ -242,7 +244,7 @@ export class RaftGroups {
 
   /** Takes the shard's saved state out of the storage's `recovered`, if it can be used. */
   #createReplica({ cluster, shards = [] }: Topology, shard: number, mayInherit: boolean): Replica {
-    const { storage, view, memoryBytes } = this.#deps;
+    const { storage, view, memoryBytes, clock } = this.#deps;
     const { generation = 0, founder } = shards[shard] ?? {};
     const id = this.#id;
     const isFounder = founder === view.instanceId;
@@ -264,6 +266,7 @@ export class RaftGroups {
       },
       { cluster, generation, id, state },
     );
+    if (this.#deps.mayFollowLostDisks && !inherits) replica.beginGrace(clock.nowMs() - generation);
     if (!isOwn) storage.saveState(shard, replica.capture());
     if (replica.raft.log.configuration.voters.length === 1) replica.raft.campaign();
     return replica;

@@ -212,9 +212,11 @@ export class Replica {
     return Number(lockOf(bytes).field(FLAG_TTL)) <= LOCK_GRACE_MS || leases.canRecord();
   }
 
-  /** Gives the holders of the locks that a reset of the shard has deleted the time to find out. */
-  beginGrace(): void {
-    this.#graceEndMs = this.#deps.clock.monotonicMs() + LOCK_GRACE_MS;
+  /** Gives the holders of locks that the shard has lost, `ageMs` ago, the time to find out. */
+  beginGrace(ageMs = 0): void {
+    // A clock that has been set far back must not withhold all locks for that long.
+    if (ageMs <= -LOCK_GRACE_MS) return;
+    this.#graceEndMs = this.#deps.clock.monotonicMs() + LOCK_GRACE_MS - ageMs;
   }
 
   /** Treats a lock as taken if an earlier generation of the shard may have granted it. */

@@ -113,6 +113,8 @@ export class StrongService {
       view: config.cluster.gossipEnabled ? deps.view : standaloneView(deps),
       storage: storage ?? deferred ?? volatileStorage(),
       leases: leaseLedger(deps),
+      // A data directory has no ledger, and a new one may replace that of an earlier container.
+      mayFollowLostDisks: config.dataDir !== undefined && config.port !== 0 && config.hasLockGrace,
       memoryBytes: config.strongMemoryBytes,
     });
     this.groups = this.#keyspace.groups;

@@ -98,12 +98,15 @@ it('a node with nowhere to keep them refuses them, and long locks', async () => 
   expect(await client.incr('visits')).toBe(1);
 });
 
-it('a node on loopback without a record of its locks withholds them by default', async () => {
+it.each([
+  ['no record of its locks', () => []],
+  ['a new data directory', () => ['--data-dir', tempDir()]],
+])('a node on loopback with %s withholds locks by default', async (_, newDisk) => {
   const port = await ownPort();
-  const node = await start(tempDir(), port);
+  const node = await start(tempDir(), [...port, ...newDisk()]);
   const attempt = clientOf(node).lock('job', { wait: 0 });
   await expect(attempt).rejects.toMatchObject({ code: 'LOCK_TIMEOUT' });
   await node.stop('SIGKILL');
-  const client = clientOf(await start(tempDir(), [...port, '--lock-grace', 'false']));
+  const client = clientOf(await start(tempDir(), [...port, ...newDisk(), '--lock-grace', 'false']));
   await (await client.lock('job', { wait: 0 })).release();
 });
