@@ -48,7 +48,7 @@ export interface ConnectionOptions {
   readonly timeoutMs: number;
 }
 
-export function addConnectionFlags(command: CliCommand): CliCommand {
+export function addConnectionFlags(command: CliCommand, timeout = '5s'): CliCommand {
   return command
     .option(
       '--url <addresses>',
@@ -60,7 +60,7 @@ export function addConnectionFlags(command: CliCommand): CliCommand {
     .option('--tls-cert <file>', 'PEM file with a client certificate [ORLOP_CLIENT_TLS_CERT]')
     .option('--tls-key <file>', 'PEM file with its private key [ORLOP_CLIENT_TLS_KEY]')
     .addOverridableOption(
-      new Option('--timeout <time>', 'how long to wait for a response').default('5s'),
+      new Option('--timeout <time>', 'how long to wait for a response').default(timeout),
     )
     .option('--json', 'print JSON');
 }

@@ -6,6 +6,7 @@ import { statusName } from '../../src/protocol/status.js';
 import * as wire from '../../src/protocol/wire.js';
 import { loadScriptEngine } from '../../src/redis/scripting/evalCommands.js';
 import { PEER } from '../../src/security/principal.js';
+import type { Topology } from '../../src/topology/topology.js';
 import { callRequest } from '../support/calls.js';
 import { editCall } from '../support/collections.js';
 import { nightlyAfterFirst } from '../support/sets.js';
@@ -517,6 +518,26 @@ describe('a database that becomes sharded', () => {
     node.cluster.metadata.propose({ kind: 'beginSharding', databases: 1 << 2 });
     return node.view;
   }
+
+  it('takes durable writes once the members have confirmed the outcome', async () => {
+    const fixture = await Fixture.start(3, {}, 1);
+    const { cluster } = fixture;
+    const [via = ''] = cluster.members;
+    for (const key of KEYS) await fixture.set(via, key);
+    const view = propose(fixture);
+    while (view.unsharded !== 0) await cluster.sleep(1);
+    let isConfirmed = false;
+    const { resharding } = cluster.node(via).cluster;
+    void resharding.check(view.topology as Topology, 0).finally(() => (isConfirmed = true));
+    while (!isConfirmed) await cluster.sleep(1);
+    const statuses: string[] = [];
+    for (const key of KEYS)
+      cluster.node(via).send({ opcode: wire.OP_SET, database: 2, key, value: 'v' }, (response) => {
+        statuses.push(statusName(response.status));
+      });
+    await cluster.sleep(50);
+    expect(statuses).toEqual(KEYS.map(() => 'OK'));
+  });
 
   it.each([
     ['a cache', undefined],

@@ -127,9 +127,17 @@ export async function leaveCluster(shell: Shell<RemovalFlags>): Promise<void> {
 const FORCE = ['--force', 'remove it even if keys lose a copy, or their only one'] as const;
 
 /** Adds a subcommand that connects to a node. */
-export function subcommand(cluster: CliCommand, name: string, summary: string): CliCommand {
-  return addConnectionFlags(cluster.command(name)).summary(summary);
+export function subcommand(
+  cluster: CliCommand,
+  name: string,
+  summary: string,
+  timeout?: string,
+): CliCommand {
+  return addConnectionFlags(cluster.command(name), timeout).summary(summary);
 }
+
+/** The node responds only once all members have voted, and writes have resumed. */
+const RESHARDING_TIMEOUT = '60s';
 
 function definePlacementChanges(cluster: CliCommand): void {
   subcommand(cluster, 'add', 'add an empty standalone node to the cluster')
@@ -159,7 +167,7 @@ function definePlacementChanges(cluster: CliCommand): void {
       const replicas = parseCount(text, 'the number of copies', MAX_REPLICAS);
       return post('/cache/cluster/replicas', { replicas }, shell);
     });
-  subcommand(cluster, 'unshard', 'make empty databases unsharded')
+  subcommand(cluster, 'unshard', 'make empty databases unsharded', RESHARDING_TIMEOUT)
     .description(
       'Gives all keys of a database one master, so that scripts and transactions need no hash ' +
         'tags. The database must be empty, and all members up.',
@@ -168,7 +176,7 @@ function definePlacementChanges(cluster: CliCommand): void {
     .handle((shell: ClientShell, text: string) =>
       post('/cache/cluster/unshard', { databases: parseDatabaseList(text) }, shell),
     );
-  subcommand(cluster, 'shard', 'make databases sharded')
+  subcommand(cluster, 'shard', 'make databases sharded', RESHARDING_TIMEOUT)
     .description(
       'Spreads the keys of a database over all nodes. Scripts and transactions then need hash ' +
         'tags. All members must be up, and the database refuses writes for a moment. With more ' +

@@ -185,12 +185,15 @@ export class Resharding {
       }
     }
     yield* waitFor(isReady);
+    const { progress, dataLog } = this.#deps;
+    const isSteady = (): boolean => progress.durable.phase === PHASE.steady && isReady();
+    // A question about no database follows the change, and asks whether writes have resumed.
+    if (databases === 0 && view.durable !== 0) yield* waitFor(isSteady);
     const kept = keepingKeys(view.topology as Topology, databases);
     if (kept !== 0) yield* waitFor(() => view.peerIds.every(this.#deps.hasDelivered));
     if ((kept & view.durable) !== 0) {
-      const { progress, dataLog } = this.#deps;
       // Until a master has taken over, it has nothing to deliver, although the copies may differ.
-      yield* waitFor(() => progress.durable.phase === PHASE.steady && isReady());
+      yield* waitFor(isSteady);
       // The positions of the keys' next partitions would not show that a log has lost its end.
       const sequence = dataLog?.walState.syncSequence() ?? 0;
       dataLog?.walState.requestSync();
