@@ -8,8 +8,10 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { basename, dirname } from 'node:path';
 import { createInterface } from 'node:readline';
 import type { Readable } from 'node:stream';
+import { formatDatabases } from '../base/databases.js';
 import { InputError } from '../base/errors.js';
-import type { ProtocolPorts } from '../config/config.js';
+import { type Config, defaultUnsharded, type ProtocolPorts } from '../config/config.js';
+import { stateDirOf } from '../config/stateFolder.js';
 import { isPortFree } from '../server/listeners/freePort.js';
 import { type Context, print, warn } from './context.js';
 import { closedTerminals, onShutdownSignal } from './shutdown.js';
@@ -28,7 +30,7 @@ export interface LocalClusterOptions {
   readonly flags: readonly string[];
   /** If set, each node gets its own subdirectory. */
   readonly dataDir: string | undefined;
-  /** The nodes' state is kept apart from that of a single node, and of clusters of other sizes. */
+  /** See `localStateDir`. */
   readonly stateDir?: string | undefined;
   /** If set, each node gets its own file, whose name starts with the node's. */
   readonly logFile?: string | undefined;
@@ -37,6 +39,23 @@ export interface LocalClusterOptions {
 interface NodeProcess {
   readonly child: ChildProcess;
   readonly exited: Promise<boolean>;
+}
+
+/**
+ * Where the nodes keep their state. A cluster keeps the layout with which it was formed, so each
+ * layout has its own folder. Otherwise the flags of an earlier run would override the new ones.
+ */
+export function localStateDir(config: Config, nodes: number): string | undefined {
+  const { replicas, strategy, partitioner, strongShards } = config.cluster;
+  const unsharded =
+    config.cluster.unsharded ?? defaultUnsharded(partitioner, [config.protocolPorts ?? {}]);
+  const layout = [nodes, replicas, strategy, partitioner, strongShards, formatDatabases(unsharded)];
+  try {
+    return `${stateDirOf(config)}/nodes-${layout.join('-')}`;
+  } catch {
+    // The user has no home, which the nodes report when they have something to keep.
+    return undefined;
+  }
 }
 
 /** The `serve` flags of the node with index `at`. */
@@ -54,7 +73,7 @@ export function nodeFlags(options: LocalClusterOptions, at: number): string[] {
     ]),
     ...['--join', join.join(',')],
     ...(dataDir === undefined ? [] : ['--data-dir', `${dataDir}/${name}`]),
-    ...(stateDir === undefined ? [] : ['--state-dir', `${stateDir}/nodes-${nodes}`]),
+    ...(stateDir === undefined ? [] : ['--state-dir', stateDir]),
     ...(logFile ? ['--log-file', `${dirname(logFile)}/${name}-${basename(logFile)}`] : []),
   ];
 }

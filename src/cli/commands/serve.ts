@@ -7,12 +7,11 @@ import { VERSION } from '../../base/version.js';
 import { type Config, PORT_PROTOCOLS } from '../../config/config.js';
 import type { SettingName } from '../../config/settings.js';
 import { shutdownTimeoutMs } from '../../config/shutdownTimes.js';
-import { stateDirOf } from '../../config/stateFolder.js';
 import { loadCheckedConfig } from '../checkedConfig.js';
 import { type CliCommand, print, type RunningNode, type Shell, warn } from '../context.js';
 import { EXIT } from '../exitCodes.js';
 import { jsonText } from '../formatValue.js';
-import { runLocalCluster } from '../localCluster.js';
+import { localStateDir, runLocalCluster } from '../localCluster.js';
 import {
   addSettingFlags,
   extractSettings,
@@ -115,15 +114,6 @@ function ignoreStdoutErrors({ stdout }: Shell): void {
   stdout.on('error', () => {});
 }
 
-function stateDirIfAny(config: Config): string | undefined {
-  try {
-    return stateDirOf(config);
-  } catch {
-    // The user has no home, which the nodes report when they have something to keep.
-    return undefined;
-  }
-}
-
 /** Runs a local cluster of `--nodes` nodes, passing the other flags to each. */
 export async function serveLocalCluster(shell: Shell<SettingFlags>): Promise<void> {
   const config = loadCheckedConfig(shell);
@@ -132,9 +122,10 @@ export async function serveLocalCluster(shell: Shell<SettingFlags>): Promise<voi
     throw new InputError(`--${assigned} cannot be set for a local cluster`);
   ignoreStdoutErrors(shell);
   const { port, protocolPorts, dataDir } = config;
-  const stateDir = dataDir === undefined ? stateDirIfAny(config) : undefined;
+  const nodes = Number(shell.flags.nodes);
+  const stateDir = dataDir === undefined ? localStateDir(config, nodes) : undefined;
   const own = { port, protocolPorts, dataDir, stateDir, logFile: config.logOutputs.file?.path };
-  const options = { ...own, nodes: Number(shell.flags.nodes), flags: sharedFlags(shell) };
+  const options = { ...own, nodes, flags: sharedFlags(shell) };
   if (!(await runLocalCluster(options, shell))) shell.setExitCode(EXIT.server);
 }
 

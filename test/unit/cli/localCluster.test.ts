@@ -1,5 +1,16 @@
 import { expect, it } from 'vitest';
-import { nodeFlags } from '../../../src/cli/localCluster.js';
+import { localStateDir, nodeFlags } from '../../../src/cli/localCluster.js';
+import { configFromFlags } from '../../../src/config/load.js';
+
+it('keeps the state of each layout apart, so that no earlier run overrides the flags', () => {
+  const folderOf = (flags: object, nodes = 3) =>
+    localStateDir(configFromFlags({ stateDir: '/state', ...flags }), nodes);
+  const layouts = [{}, { respPort: 6379 }, { strategy: 'chain' }, { replicas: 2 }];
+  const folders = [...layouts.map((flags) => folderOf(flags)), folderOf({}, 2)];
+  expect(new Set(folders).size).toBe(folders.length);
+  expect(folderOf({ memory: '64mb', grpcPort: 7702 })).toBe(folderOf({}));
+  expect(folderOf({ unshardedDatabases: 'all' })).toBe(folderOf({ respPort: 6379 }));
+});
 
 it('gives each node of a local cluster its own log file', () => {
   const options = { nodes: 2, port: 7700, flags: [], dataDir: undefined };
