@@ -74,7 +74,7 @@ describe('the chart', () => {
     ).toEqual(template);
   });
 
-  it.each([0, '0,2'])('has a hook that sets the copies, and unshards %j', async (list) => {
+  it.each([0, '0,2', 'all'])('has a hook that sets the copies, and unshards %j', async (list) => {
     const job = await specOf('Job', {
       replicationFactor: 2,
       config: { 'unsharded-databases': list },

@@ -8,8 +8,10 @@
   vars:
     _orlop_layout: "{{ _orlop_layout_status.stdout | default('{}', true) | from_json }}"
     _orlop_factor: "{{ _orlop_layout.replication.factor | default(0) }}"
+    _orlop_unsharded: "{{ orlop_settings['unsharded-databases'] | default('') | string | lower }}"
     _orlop_to_unshard: >-
-      {{ orlop_settings['unsharded-databases'] | default('') | string | regex_findall('[0-9]+')
+      {{ (range(16) if 'all' in _orlop_unsharded | string
+          else _orlop_unsharded | string | regex_findall('[0-9]+'))
          | map('int') | list
          | difference(_orlop_layout.partitioning.unsharded_databases | default([])
                       | map(attribute='database') | list) }}

@@ -58,9 +58,9 @@ app.kubernetes.io/component: backup
 app.kubernetes.io/component: layout
 {{- end }}
 
-{{/* Takes the settings of a node, and gives a list such as 0,2. */}}
+{{/* Takes the settings of a node, and gives all, or a list such as 0,2. */}}
 {{- define "orlop.unsharded" -}}
-{{ regexFindAll "[0-9]+" (get . "unsharded-databases" | toJson) -1 | join "," }}
+{{ regexFindAll "all|[0-9]+" (get . "unsharded-databases" | toJson | lower) -1 | join "," }}
 {{- end }}
 
 {{- define "orlop.labels" -}}
