@@ -15,6 +15,7 @@ export function restoreSelection(
     const key = record.key();
     const isStrong = record.kind === 'strongPut';
     if (database !== undefined && (isStrong || databaseOf(key) !== database)) return false;
+    if (starts.length === 0) return true;
     const name = isStrong ? key : nameOf(key);
     return starts.some((start) => start.equals(name.subarray(0, start.length)));
   };
