@@ -36,7 +36,7 @@ export const TURN_HELD: u32 = 1;
 export const TURN_LATER: u32 = 2;
 
 export let heldKeys: u64 = 0;
-/** What the command has to return after VERDICT_PENDING. */
+/** The outcome that the command has to return after VERDICT_PENDING. */
 export let pendingOutcome: u32 = 0;
 let requestArrivalMs: u32 = 0;
 

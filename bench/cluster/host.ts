@@ -1,5 +1,5 @@
 /**
- * What the host around the core costs: the CPU of all servers for GET and SET on the native
+ * The cost of the host around the core: the CPU of all servers for GET and SET on the native
  * protocol, with logs, beside Redis and beside the same core in a thin host (`thinHost.ts`). With
  * three nodes, the first takes every request and has two replicas, on all sides. Only the links
  * between the nodes are encrypted in the last setup.

@@ -49,7 +49,7 @@ const MAX_PRIVATE_LOADS = 2;
  * The loader of a batch waits this long for another load. That may be part of a batch whose loader
  * waits for this one, in any process.
  */
-const BATCH_PATIENCE_MS = 2000;
+const BATCH_WAIT_MS = 2000;
 /** A read gets this long even at the end of the `hardTimeout`, when a stale value may be due. */
 const MIN_READ_MS = 250;
 const NEVER = Number.POSITIVE_INFINITY;
@@ -57,7 +57,7 @@ const NEVER = Number.POSITIVE_INFINITY;
 /** The value of a call, in a box because it may be undefined. */
 type Result = { readonly value: unknown };
 
-type Limit = 'hard' | 'soft' | 'patience';
+type Limit = 'hard' | 'soft' | 'wait';
 
 export class Caller {
   /** The result of its first read. A caller that has waited for a load had no hit. */
@@ -68,7 +68,7 @@ export class Caller {
   readonly #id: string;
   readonly #batches: readonly BatchRun[];
   /** From this monotonic time on, it waits for no other load. */
-  #patienceEndMs: number;
+  #waitEndMs: number;
   #early: Promise<LeaseAnswer> | undefined;
   #timer: Timer | undefined;
   #privateLoads = 0;
@@ -86,7 +86,7 @@ export class Caller {
     this.#id = mapKeyOf(call.key);
     this.#early = early;
     this.#batches = deps.batchScope.enclosing();
-    this.#patienceEndMs = this.#batches.length > 0 ? this.#nowMs + BATCH_PATIENCE_MS : NEVER;
+    this.#waitEndMs = this.#batches.length > 0 ? this.#nowMs + BATCH_WAIT_MS : NEVER;
   }
 
   get #nowMs(): number {
@@ -140,8 +140,8 @@ export class Caller {
     const load = start.kind === 'started' ? undefined : table.get(this.#id);
     if (load === undefined) return this.#begin(start, table);
     const run = load.owner.batchKey?.run;
-    if (run !== undefined && this.#batches.includes(run)) this.#patienceEndMs = 0;
-    if (this.#nowMs >= this.#patienceEndMs) return this.#begin(start, undefined);
+    if (run !== undefined && this.#batches.includes(run)) this.#waitEndMs = 0;
+    if (this.#nowMs >= this.#waitEndMs) return this.#begin(start, undefined);
     this.#hasJoined = true;
     this.discardEarlyLease();
     this.#call.batchKey?.decline();
@@ -151,7 +151,7 @@ export class Caller {
   #begin(start: Start, table: ChurnMap<string, Load> | undefined): Load {
     if (start.kind === 'miss') this.#early = undefined;
     this.discardEarlyLease();
-    const load = new Load(this.#deps, this.#call, start, this.#patienceEndMs);
+    const load = new Load(this.#deps, this.#call, start, this.#waitEndMs);
     load.begin(table, this.#id);
     return load;
   }
@@ -189,9 +189,9 @@ export class Caller {
   /** Waits for `load`, at most until one of the caller's limits. `softEndMs` is monotonic. */
   #wait(load: Load, softEndMs: number): Promise<Outcome | Limit> {
     const { number, deadlineMs } = this.#call;
-    const patienceEndMs = load.owner === this.#call ? NEVER : this.#patienceEndMs;
-    const endMs = Math.min(deadlineMs, softEndMs, patienceEndMs);
-    const limit = endMs === deadlineMs ? 'hard' : endMs === softEndMs ? 'soft' : 'patience';
+    const waitEndMs = load.owner === this.#call ? NEVER : this.#waitEndMs;
+    const endMs = Math.min(deadlineMs, softEndMs, waitEndMs);
+    const limit = endMs === deadlineMs ? 'hard' : endMs === softEndMs ? 'soft' : 'wait';
     const { promise, resolve } = withResolvers<Outcome | Limit>();
     const delayMs = Math.max(0, Math.ceil(endMs - this.#nowMs));
     this.#timer = this.#deps.timers.after(delayMs, () => resolve(load.outcome ?? limit));
@@ -199,7 +199,7 @@ export class Caller {
     return promise;
   }
 
-  /** What the end of a wait means for this caller. Undefined at its `softTimeout`. */
+  /** This caller's result at the end of a wait. Undefined at its `softTimeout`. */
   #outcomeFor(load: Load, end: Outcome | Limit): Outcome | undefined {
     this.#timer?.cancel();
     if (typeof end === 'object') return this.#mayTake(load, end) ? end : RETRY;
@@ -216,7 +216,7 @@ export class Caller {
       return true;
     if (!('isPrivate' in outcome && outcome.isPrivate))
       return this.#call.number <= lastCall || outcome.kind === 'needless';
-    if (++this.#privateLoads >= MAX_PRIVATE_LOADS) this.#patienceEndMs = 0;
+    if (++this.#privateLoads >= MAX_PRIVATE_LOADS) this.#waitEndMs = 0;
     return false;
   }
 

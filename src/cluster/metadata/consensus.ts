@@ -306,7 +306,7 @@ class MetadataConsensus {
     }
   }
 
-  /** What the holder of the casting vote has accepted is chosen, and may end that vote. */
+  /** A topology is chosen once the holder of the casting vote accepts it, and may end that vote. */
   #learnOwnChoice(): void {
     const value = valueChosenAlone(this.state);
     if (value !== undefined && this.learn(decodeTopology(value))) this.proposeNext();
