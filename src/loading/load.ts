@@ -132,7 +132,7 @@ export class Load {
   readonly #deps: LoadDeps;
   readonly #start: Start;
   /** From this monotonic time on, it loads without a lease rather than wait for one. */
-  readonly #waitEndMs: number;
+  readonly #ownerWaitEndMs: number;
   #table: ChurnMap<string, Load> | undefined;
   #id = '';
   /** Undefined once they have the outcome. */
@@ -151,11 +151,11 @@ export class Load {
   #timeout: TimeoutError | undefined;
   #isQueued = false;
 
-  constructor(deps: LoadDeps, owner: LoadCall, start: Start, waitEndMs: number) {
+  constructor(deps: LoadDeps, owner: LoadCall, start: Start, ownerWaitEndMs: number) {
     this.#deps = deps;
     this.owner = owner;
     this.#start = start;
-    this.#waitEndMs = waitEndMs;
+    this.#ownerWaitEndMs = ownerWaitEndMs;
     this.lastCall = deps.flights.lastCall;
   }
 
@@ -227,7 +227,7 @@ export class Load {
   };
 
   get #waitEndMs(): number {
-    return Math.min(this.#waitEndMs, this.owner.deadlineMs);
+    return Math.min(this.#ownerWaitEndMs, this.owner.deadlineMs);
   }
 
   /** Resolves to an outcome if no loader is needed. An unusable entry counts as missing. */
@@ -275,7 +275,7 @@ export class Load {
     if (answer?.kind === 'value') return NEEDLESS;
     if (answer?.kind === 'held') {
       if (isBackground || clock.monotonicMs() >= this.owner.deadlineMs) return RETRY;
-      if (clock.monotonicMs() < this.#waitEndMs) return NEEDLESS;
+      if (clock.monotonicMs() < this.#ownerWaitEndMs) return NEEDLESS;
     }
     if (answer?.kind === 'granted') this.#refreshLease = this.#keep(answer.lease);
     this.#enter('preparing');
