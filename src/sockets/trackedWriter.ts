@@ -7,6 +7,10 @@ import type { Socket } from 'node:net';
 import { Fifo } from '../base/fifo.js';
 import { invariant } from '../base/invariant.js';
 import { descriptorOf, writeDirectly } from './directSocket.js';
+import { unwrittenBytes, writtenBytes } from './transferProgress.js';
+
+/** An idle TLS socket passes this much to TCP in one call. It may divide a larger write. */
+const MAX_UNDIVIDED_BYTES = 16 * 1024;
 
 export class TrackedWriter {
   readonly socket: Socket;
@@ -14,6 +18,8 @@ export class TrackedWriter {
   /** The numbers of writes that the stream has had to buffer, and of those that it has sent. */
   #buffered = 0;
   #sent = 0;
+  /** The number of a buffered write that the kernel has, although the stream has yet to say so. */
+  #unreported = 0;
   readonly #waits = new Fifo<{ readonly write: number; readonly done: () => void }>();
 
   constructor(socket: Socket) {
@@ -23,12 +29,20 @@ export class TrackedWriter {
 
   /** The parts may be reused afterwards. */
   write(parts: readonly Uint8Array[]): void {
-    if (!writeDirectly(this.socket, this.#descriptor, parts, this.#onSent)) this.#buffered++;
+    const { socket } = this;
+    const isIdleTls = this.#descriptor < 0 && socket.writableLength === 0;
+    const before = isIdleTls ? writtenBytes(socket) : Number.POSITIVE_INFINITY;
+    if (writeDirectly(socket, this.#descriptor, parts, this.#onSent)) return;
+    this.#buffered++;
+    // Waiting for the report would cost each small write a turn of the event loop.
+    const bytes = parts.reduce((sum, { length }) => sum + length, 0);
+    const hasLeft = writtenBytes(socket) - before >= bytes && unwrittenBytes(socket) === 0;
+    if (hasLeft && bytes <= MAX_UNDIVIDED_BYTES) this.#unreported = this.#buffered;
   }
 
   /** Returns true if the kernel has all writes so far. Otherwise it calls back once that is so. */
   whenSent(done: () => void): boolean {
-    if (this.#sent === this.#buffered) return true;
+    if (this.#buffered === Math.max(this.#sent, this.#unreported)) return true;
     this.#waits.push({ write: this.#buffered, done });
     return false;
   }
