@@ -43,6 +43,10 @@ export const formatDuration = orMissing((durationMs) => {
   return minutes > 0 ? `${minutes}m ${seconds % 60}s` : `${seconds}s`;
 });
 
+/** An estimate has two digits, because more would claim a precision that it lacks. */
+export const estimated = (format: (value: number) => string): ((value: Figure) => string) =>
+  orMissing((value) => `≈ ${format(Number(value.toPrecision(2)))}`);
+
 export function plural(count: number, noun: string): string {
   return `${formatCount(count)} ${noun}${count === 1 ? '' : 's'}`;
 }

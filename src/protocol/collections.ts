@@ -50,7 +50,12 @@ export interface CollectionEdit {
   readonly remove?: JsonBytes | number | undefined;
   /** The element that is replaced or removed, as it must still be; null if `put` must be new. */
   readonly expect?:
-    | { readonly value: JsonBytes; readonly score?: string | undefined }
+    | {
+        readonly value: JsonBytes;
+        readonly score?: string | undefined;
+        /** In a list: the element is the only one with this value, wherever it has moved. */
+        readonly unique?: boolean | undefined;
+      }
     | null
     | undefined;
   readonly ttl_ms?: number | undefined;

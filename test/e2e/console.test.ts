@@ -12,6 +12,7 @@ import { hashPassword } from '../../src/security/credentialHashing.js';
 import type { Browser } from '../../tools/playwright.js';
 import { waitFor } from '../support/waitFor.js';
 import { ConsoleTab, launchChromium, WAIT } from './support/consoleBrowser.js';
+import { keyBrowser } from './support/keyBrowser.js';
 import { freePorts } from './support/ports.js';
 import { keyOf, request, SecretFolder, usersFile } from './support/security.js';
 import { startServer, type TestServer } from './support/server.js';
@@ -190,6 +191,26 @@ it.each([
   await tab.inspect(name);
 });
 
+it('lists a hot or large key once, and counts it once', async () => {
+  const table = tab.page.getByRole('table');
+  const expectNoRepeats = async (): Promise<void> => {
+    const keys = await table.locator('code').allTextContents();
+    expect(keys).toEqual([...new Set(keys)]);
+  };
+  await tab.goTo('diagnostics/hotkeys');
+  await tab.see(/^≈ [\d.]+K?\/s$/, table);
+  await expectNoRepeats();
+  await tab.goTo('diagnostics/bigkeys');
+  await tab.see(/^node-\d, node-\d$/, table);
+  await expectNoRepeats();
+  const scanned = async (): Promise<string | null> => {
+    await tab.button('Scan all keys').click();
+    return tab.page.getByText(/^The largest of [\d,]+ keys?$/).textContent();
+  };
+  // A node of a busy machine may miss a scan. There are up to 200 sessions.
+  await expect.poll(scanned, WAIT).toMatch(/ 4,[0-2]\d\d keys$/);
+});
+
 it('names the prefix that misses, and tells a monitor why it sees no keys', async () => {
   await tab.goTo('diagnostics/prefixes');
   let serial = 0;
@@ -198,7 +219,7 @@ it('names the prefix that misses, and tells a monitor why it sees no keys', asyn
     return tab.region('Hit ratio by prefix').textContent();
   };
   await expect.poll(verdict, WAIT).toMatch(/start with "search:" cause .* were never stored/);
-  await tab.see(/^(8|9|10)\d(\.\d)?%$/, tab.page.getByRole('row', { name: /^product:/ }));
+  await tab.see(/^≈ (8|9|10)\d%$/, tab.page.getByRole('row', { name: /^product:/ }));
   await tab.inspect('prefixes');
   const monitor = await logInWithKey(cluster.at(1), 'watcher');
   onTestFinished(() => monitor.page.close());
@@ -392,6 +413,8 @@ it('keeps a decommissioned node out, and counts keys once while data moves @nigh
   }
   expect(roles).toContain('none');
   expect(roles).not.toContain('joining');
+  await tab.see('node-3 has left the cluster', tab.region('Messages'));
+  expect(await tab.region('Messages').textContent()).not.toContain('Not done');
 
   const restarted = await cluster.launch(2);
   await tab.see('alive', row);
@@ -430,6 +453,10 @@ it('shows a killed node as dead, and as disconnected in its own console @nightly
   await own.inspect('disconnected');
   await own.page.close();
   await tab.see(/node-3 has been dead/, tab.region('Health'));
+  for (const report of ['prefixes', 'slowlog']) {
+    await tab.goTo(`diagnostics/${report}?node=node-3`);
+    await tab.see('Not known, because this node does not respond');
+  }
   await tab.goTo('settings');
   await tab.button('Change slowlog-threshold').click();
   await tab.submit({ Value: '20ms' });
@@ -585,6 +612,83 @@ function connectToStandalone(name: string): ReturnType<typeof connect> {
   onTestFinished(() => connected.close());
   return connected;
 }
+
+const { selected, dialog, choose, expectCells } = keyBrowser(() => tab);
+
+/** Submits the dialog of an element, after `change` has run behind it. */
+async function race(action: string, row: number, change: () => Promise<unknown>, fields = {}) {
+  await tab.button(`${action} the element`).nth(row).click();
+  await change();
+  await tab.submit(fields);
+}
+
+async function expectRefusal(text: string, ...statuses: number[]): Promise<void> {
+  await tab.see(text, dialog());
+  await tab.expectFailedRequest(...statuses);
+  await tab.page.keyboard.press('Escape');
+}
+
+it('follows an element of a list that moves, unless another has its value', async () => {
+  const own = connectToStandalone('test');
+  const push = (value: string) => () => own.call('LPUSH', 'queue', value);
+  const expectList = (...values: string[]) => expectCells(values.flatMap((it, n) => [`${n}`, it]));
+  await own.call('RPUSH', 'queue', 'A', 'ok', 'ok', 'B');
+  await tab.goTo('keys?key=queue');
+  await race('Edit', 2, push('new'), { Value: 'edited' });
+  await expectRefusal('several elements have this value', 412);
+  await expectList('new', 'A', 'ok', 'ok', 'B');
+  await race('Edit', 3, async () => {}, { Value: 'edited' });
+  await expectList('new', 'A', 'ok', 'edited', 'B');
+  await race('Edit', 4, push('newer'), { Value: 'C' });
+  await expectList('newer', 'new', 'A', 'ok', 'edited', 'C');
+  await tab.expectFailedRequest(412);
+  await race('Remove', 2, push('A'));
+  await expectRefusal('several elements have this value', 412, 412);
+  expect(await own.call('LLEN', 'queue')).toBe(7);
+});
+
+it('removes only the field that it has shown, and puts no newline into a name', async () => {
+  const own = connectToStandalone('test');
+  await own.call('HSET', 'cart', 'a', 1);
+  await tab.goTo('keys?key=cart');
+  await expectCells(['a', '1']);
+  await race('Remove', 0, () => own.call('HSET', 'cart', 'a', 2));
+  await expectRefusal('The element has changed', 412);
+  await expectCells(['a', '2']);
+  await race('Remove', 0, () => own.call('HSET', 'cart', 'b', 3));
+  await expectCells(['b', '3']);
+  await tab.button('Add').click();
+  await dialog().getByLabel('Field', { exact: true }).fill('c');
+  await tab.page.keyboard.press('Enter');
+  await expectCells(['b', '3', 'c', '']);
+});
+
+it('shows the stored bytes, takes its own durations, and deletes a changing key', async () => {
+  const own = connectToStandalone('test');
+  await own.set('packed', { a: 1 });
+  await tab.goTo('keys?key=packed');
+  await tab.see('"a": 1', selected());
+  await choose('Hex');
+  await tab.see(/ a1 61 01 /, tab.region('Stored value'));
+  await tab.act('Expire', { 'Time to live': '1h 30m' });
+  await tab.see(/^in 1h [23]\dm$/, selected());
+  await tab.button('Delete').click();
+  await own.set('packed', { a: 2 });
+  await tab.submit();
+  await tab.page.getByLabel('Delete it anyway').check();
+  await tab.expectFailedRequest(412);
+  expect(await own.get('packed')).toEqual({ a: 2 });
+  await tab.submit();
+  await tab.see('Key deleted.');
+  expect(await own.get('packed')).toBeUndefined();
+});
+
+it('puts an error of the API into the words of its dialog', async () => {
+  await tab.button('New key').click();
+  await choose('zset');
+  await tab.submit({ Key: 'ranks', Member: 'ada', Score: 'high' });
+  await expectRefusal('The score must be a number, inf or -inf.', 400);
+});
 
 it('lists, edits and deletes strong keys', async () => {
   const client = connectToStandalone('test');

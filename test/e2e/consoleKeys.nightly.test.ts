@@ -173,7 +173,7 @@ it('finds and edits an element among 100,000', async () => {
   await actOnElement(0, 'Remove');
   await expectCells(['70025', 'job 70026']);
   await tab.photograph('keys-list');
-  await expectConflict('Remove', () => client.call('LPOP', 'demo:queue'));
+  await expectConflict('Remove', () => client.call('LREM', 'demo:queue', 1, 'job 70026'));
   expect(await client.call('LLEN', 'demo:queue')).toBe(ELEMENTS - 2);
 });
 
@@ -197,7 +197,7 @@ it.each([
   await actOnElement(1, 'Remove');
   await tab.button('Edit the element').nth(1).waitFor({ state: 'detached' });
   await actOnElement(0, 'Remove');
-  await tab.see('Select a key');
+  await tab.see('No such key');
   expect(await client.call('EXISTS', key)).toBe(0);
 });
 

@@ -297,6 +297,14 @@ it('an edit with expect compares only its element, and replaces no other', async
     ['list', { remove: 1, expect: { value: { base64: '/wA=' } } }, ''],
     ['list', { put: { ...a, index: 0 }, expect: { value: '' } }, ''],
     ['list', { put: a, expect: null }, 'BAD_REQUEST'],
+    ['list', { put: { ...b, index: 'head' } }, ''],
+    ['list', { put: { ...c, index: 0 }, expect: { ...a, unique: true } }, ''],
+    ['list', { remove: 0, expect: { ...a, unique: true } }, 'VERSION_MISMATCH'],
+    ['list', { put: { ...a, index: 9 }, expect: { ...b, unique: true } }, ''],
+    ['list', { remove: 0, expect: { ...c, unique: true } }, ''],
+    ['list', { put: a }, ''],
+    ['list', { remove: 0, expect: { ...a, unique: true } }, 'EXISTS'],
+    ['set', { remove: 'b', expect: { ...b, unique: true } }, 'BAD_REQUEST'],
   ] as const;
   for (const [n, [type, edit, code]] of edits.entries()) {
     const headers = { 'content-type': 'application/json', 'orlop-level': 'all' };
@@ -306,7 +314,7 @@ it('an edit with expect compares only its element, and replaces no other', async
   }
   expect(await client.call('ZRANGE', 'e:zset', 0, -1)).toEqual(['c', 'b', 'a']);
   expect((await json('/v1/collections/e:set')).elements).toEqual([b, c]);
-  expect((await json('/v1/collections/e:list')).elements).toEqual([a]);
+  expect((await json('/v1/collections/e:list')).elements).toEqual([a, a]);
 });
 
 it('PATCH changes only the TTL, on a condition', async () => {
@@ -427,7 +435,7 @@ it('the commands print tables without control characters, or JSON', async () => 
     run('clients', '--json', '--scope', 'node'),
   ]);
   expect(hot).toMatch(/^NODE +REQUESTS\/S +WRITES +KEY/);
-  expect(big).toMatch(/^NODE +BYTES +KEY\nn\d +200000 +sales:big\n/);
+  expect(big).toMatch(/^NODE +BYTES +KEY\nn\d, n\d +200000 +sales:big\n.* shop:big\n/);
   expect(slow).toMatch(/^NODE +TIME.*\nn\d +20\d\d-/);
   expect(clients).toMatch(/ client +127.0.0.1 +admin .* tester\\u\{1b\}\[2J\\u\{2028\}\\u\{3164\}/);
   expect(JSON.parse(asJson)).toMatchObject({ nodes: [{ node: 'n0' }], unreachable: [] });

@@ -10,6 +10,8 @@ import { sleep } from '../../base/timers.js';
 import { sampledKey } from '../../pipeline/monitoring/sampledKey.js';
 import { entriesOf, type SendRequest } from '../../pipeline/scan.js';
 import { FLAG_PEEK, FLAG_WITH_META } from '../../protocol/wire.js';
+import type { ClusterView } from '../../topology/view.js';
+import { KeyShare } from './keyShare.js';
 import { scanLocally } from './localScan.js';
 
 const LISTED_KEYS = 50;
@@ -26,6 +28,8 @@ const MAX_SCANS = 16;
 
 export interface BigKeySample {
   readonly sampled: number;
+  /** The part of `sampled` that is in this node's `KeyShare`. */
+  readonly first_copies: number;
   /** Only in a scan of all keys. */
   readonly complete?: boolean;
   /** The largest first. For `key`, see `sampledKey`. */
@@ -36,10 +40,11 @@ interface Progress extends BigKeySample {
   readonly cursor: bigint;
 }
 
-const START: Progress = { cursor: 0n, sampled: 0, keys: [] };
+const START: Progress = { cursor: 0n, sampled: 0, first_copies: 0, keys: [] };
 
 export interface BigKeysDeps extends Pick<Runtime, 'clock' | 'timers'> {
   readonly send: SendRequest;
+  readonly view: ClusterView;
 }
 
 export class BigKeys {
@@ -71,23 +76,26 @@ export class BigKeys {
 
   async #nextSample(): Promise<BigKeySample> {
     const start = { ...START, cursor: this.#cursor };
-    const { cursor, sampled, keys } = await this.#advance(start, SAMPLE_KEYS);
+    const { cursor, complete: _, ...sample } = await this.#advance(start, SAMPLE_KEYS);
     this.#cursor = cursor;
-    return { sampled, keys };
+    return sample;
   }
 
   async #advance(from: Progress, maxKeys: number): Promise<Progress> {
-    const { send, clock, timers } = this.#deps;
+    const { send, view, clock, timers } = this.#deps;
     const deadlineMs = clock.monotonicMs() + MAX_DURATION_MS;
     const flags = FLAG_PEEK | FLAG_WITH_META;
-    let { cursor, sampled } = from;
+    let { cursor, sampled, first_copies } = from;
     let keys = [...from.keys];
     for (let pages = 0; pages < MAX_PAGES && sampled < maxKeys; pages++) {
       const page = await scanLocally(send, { flags, cursor, limit: PAGE_KEYS });
       if (page === undefined) throw new Error('the store rejected the scan for big keys');
       const minBytes = keys[LISTED_KEYS - 1]?.bytes ?? -1;
+      const down = view.peerIds.filter((id) => !view.isAlive(id));
+      const share = KeyShare.of(view, down);
       for (const { key, detail: bytes } of entriesOf(page.body)) {
         sampled++;
+        if (share.includes(key, 0, key.length)) first_copies++;
         if (bytes > minBytes) keys.push({ key: sampledKey(key, 0, key.length), bytes });
       }
       keys = keys.sort((a, b) => b.bytes - a.bytes).slice(0, LISTED_KEYS);
@@ -95,6 +103,6 @@ export class BigKeys {
       if (cursor === 0n || clock.monotonicMs() >= deadlineMs) break;
       await sleep(timers, PAUSE_MS);
     }
-    return { cursor, sampled, keys, complete: cursor === 0n };
+    return { cursor, sampled, first_copies, keys, complete: cursor === 0n };
   }
 }

@@ -1,7 +1,13 @@
 /** `orlop hotkeys`, `bigkeys`, `slowlog` and `clients`: the diagnostics of all nodes as a table. */
 import { formatDuration } from '../../base/durations.js';
 import { systemRandom } from '../../base/random.js';
-import type { ByNode, Diagnostics, OptionalKey } from '../../protocol/http/diagnostics.js';
+import type {
+  ByNode,
+  ClientDescription,
+  Diagnostics,
+  OptionalKey,
+} from '../../protocol/http/diagnostics.js';
+import { combineBigKeys, combineHotKeys, describeBigKeys } from '../../protocol/http/keyReports.js';
 import { HIDDEN_KEYS_NOTE } from '../../protocol/http/omissions.js';
 import { addConnectionFlags, type ConnectionFlags, scopeOption } from '../connectionFlags.js';
 import {
@@ -22,15 +28,17 @@ type Flags = ConnectionFlags & { readonly scope: string; readonly sample?: boole
 interface Row {
   /** Rows are printed from the highest rank down. */
   readonly rank: number;
+  /** The node, or all nodes that list a key. */
+  readonly node: string;
   readonly cells: readonly (string | number)[];
 }
 
 interface View<Report> {
   readonly description: string;
   readonly columns: readonly string[];
-  readonly rows: (report: Report) => Row[];
-  /** A remark on what a node's rows leave out. */
-  readonly note?: (report: Report) => string | undefined;
+  readonly rows: (nodes: ByNode<Report>['nodes']) => Row[];
+  /** Remarks on what the rows leave out. */
+  readonly notes?: (nodes: ByNode<Report>['nodes']) => string[];
 }
 
 function keyCell({ key = '-', key_truncated, database, strong }: OptionalKey): string {
@@ -38,43 +46,54 @@ function keyCell({ key = '-', key_truncated, database, strong }: OptionalKey): s
   return `${key}${key_truncated ? '…' : ''}${place}`;
 }
 
+const estimate = (value: number): string => `~${Number(value.toPrecision(2))}`;
+
+function slowRow(node: string, request: Diagnostics['slowlog']['requests'][number]): Row {
+  const { time_ms, duration_ms, protocol, command, batch, client } = request;
+  const time = new Date(time_ms).toISOString();
+  const cells = [time, duration_ms, protocol, command, batch, client, keyCell(request)];
+  return { rank: time_ms, node, cells };
+}
+
+function clientRow(node: string, client: ClientDescription): Row {
+  const { protocol, kind, address, user, age_ms, frames, buffered_bytes, name } = client;
+  const age = formatDuration(age_ms - (age_ms % 1000));
+  const cells = [protocol, kind, address, user ?? '-', age, frames, buffered_bytes, name];
+  return { rank: frames, node, cells };
+}
+
 const VIEWS: { readonly [Name in Topic]: View<Diagnostics[Name]> } = {
   hotkeys: {
     description: 'Lists the most requested keys of about the last minute, estimated from a sample.',
     columns: ['REQUESTS/S', 'WRITES', 'KEY'],
-    rows: ({ keys }) =>
-      keys.map((it) => ({
-        rank: it.per_second,
-        cells: [it.per_second, `${Math.round(100 * it.write_share)}%`, keyCell(it)],
-      })),
+    rows: (nodes) =>
+      combineHotKeys(nodes).map(({ node, per_second: rate, write_share: share, ...key }) => {
+        const cells = [estimate(rate), `${estimate(100 * share)}%`, keyCell(key)];
+        return { rank: rate, node, cells };
+      }),
   },
   bigkeys: {
-    description: 'Lists the largest values of each node. It scans all keys, in small steps.',
+    description: 'Lists the largest values. It scans all keys, in small steps.',
     columns: ['BYTES', 'KEY'],
-    rows: ({ keys }) => keys.map((it) => ({ rank: it.bytes, cells: [it.bytes, keyCell(it)] })),
-    note: ({ sampled, complete }) => `${complete ? 'scanned all' : 'sampled'} ${sampled} keys`,
+    rows: (nodes) =>
+      combineBigKeys(nodes).map(({ node, bytes, ...key }) => {
+        return { rank: bytes, node, cells: [bytes, keyCell(key)] };
+      }),
+    notes: (nodes) => [describeBigKeys(nodes)],
   },
   slowlog: {
     description: 'Lists the latest requests that took at least the node’s --slowlog-threshold.',
     columns: ['TIME', 'MS', 'PROTOCOL', 'COMMAND', 'BATCH', 'CLIENT', 'KEY'],
-    rows: ({ requests }) =>
-      requests.map(({ time_ms, duration_ms, protocol, command, batch, client, ...key }) => {
-        const time = new Date(time_ms).toISOString();
-        const cells = [time, duration_ms, protocol, command, batch, client, keyCell(key)];
-        return { rank: time_ms, cells };
-      }),
+    rows: (nodes) => nodes.flatMap(({ node, requests }) => requests.map((it) => slowRow(node, it))),
   },
   clients: {
     description: 'Lists the connections of clients and peers, the most active first.',
     columns: ['PROTOCOL', 'KIND', 'ADDRESS', 'USER', 'AGE', 'FRAMES', 'BUFFERED', 'NAME'],
-    rows: ({ clients }) =>
-      clients.map(({ protocol, kind, address, user, age_ms, frames, buffered_bytes, name }) => {
-        const age = formatDuration(age_ms - (age_ms % 1000));
-        const cells = [protocol, kind, address, user ?? '-', age, frames, buffered_bytes, name];
-        return { rank: frames, cells };
-      }),
-    note: ({ total, clients }) =>
-      total > clients.length ? `listed ${clients.length} of ${total} connections` : undefined,
+    rows: (nodes) => nodes.flatMap(({ node, clients }) => clients.map((it) => clientRow(node, it))),
+    notes: (nodes) =>
+      nodes
+        .filter(({ total, clients }) => total > clients.length)
+        .map((it) => `${it.node}: listed ${it.clients.length} of ${it.total} connections`),
   },
 };
 
@@ -105,15 +124,12 @@ function printTable<Name extends Topic>(
   shell: Shell,
 ): void {
   const view: View<Diagnostics[Name]> = VIEWS[topic];
-  const rows = nodes
-    .flatMap((report) => view.rows(report).map((row) => ({ ...row, node: report.node })))
+  const rows = view
+    .rows(nodes)
     .sort((a, b) => b.rank - a.rank)
     .map(({ node, cells }) => [node, ...cells].map(printable));
   print(shell, formatTable([['NODE', ...view.columns], ...rows]));
-  for (const report of nodes) {
-    const note = view.note?.(report);
-    if (note !== undefined) warn(shell, `${report.node}: ${note}`);
-  }
+  for (const note of view.notes?.(nodes) ?? []) warn(shell, note);
 }
 
 /** Defines the command that has the name of `command`. */

@@ -5,6 +5,7 @@
 import { systemTimers } from '../../base/timers.js';
 import { readProblem } from '../../protocol/http/problem.js';
 import { Store } from '../store.js';
+import { wordingOf } from './wording.js';
 
 const STORAGE_KEY = 'orlop-authorization';
 const TIMEOUT_MS = 20_000;
@@ -36,6 +37,9 @@ export class ApiError extends Error {
     this.status = status;
   }
 }
+
+/** A write was refused, because the key is no longer as the user saw it. */
+export class ChangedError extends Error {}
 
 export interface RequestOptions {
   readonly method?: string;
@@ -85,7 +89,7 @@ export async function request(path: string, options: RequestOptions = {}): Promi
   const problem = readProblem(await response.json().catch(() => ({})));
   throw new ApiError(
     response.status,
-    problem?.detail ?? `HTTP status ${response.status}`,
+    problem ? wordingOf(problem) : `The request failed with HTTP status ${response.status}.`,
     problem?.code,
   );
 }

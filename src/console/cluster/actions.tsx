@@ -3,8 +3,8 @@ import { useContext, useState } from 'react';
 import { systemClock } from '../../base/clock.js';
 import { DATABASES } from '../../base/databases.js';
 import { systemTimers } from '../../base/timers.js';
-import type { StatusNode } from '../../protocol/http/clusterDocuments.js';
-import { NODES_PATH } from '../api/clusterPaths.js';
+import type { StatusDocument, StatusNode } from '../../protocol/http/clusterDocuments.js';
+import { NODES_PATH, STATUS_PATH } from '../api/clusterPaths.js';
 import { postJson, request, requestJson } from '../api/http.js';
 import { UserContext } from '../api/permissions.js';
 import { formatBytes } from '../format.js';
@@ -32,11 +32,18 @@ interface ChangeResponse {
 async function describe(
   response: Promise<ChangeResponse>,
   done: string,
+  follow?: Outcome['follow'],
 ): Promise<string | Outcome> {
   const { topology_version: version, message, changes } = await response;
   if (message === undefined) return changes === 0 ? 'Nothing to change.' : done;
-  const isWhole = version !== undefined;
-  return { text: `${isWhole ? 'Done' : 'Not done yet'}: ${message}.`, isWhole };
+  if (version !== undefined) return { text: `Done: ${message}.`, isWhole: true };
+  return { text: `Not done at that time: ${message}.`, ...(follow && { follow }) };
+}
+
+async function departureOf(id: string, signal: AbortSignal): Promise<Outcome | undefined> {
+  const { nodes } = await requestJson<StatusDocument>(STATUS_PATH, { signal });
+  const isMember = nodes.some((node) => node.id === id && node.role !== 'none');
+  return isMember ? undefined : { text: `Done: ${id} has left the cluster.`, isWhole: true };
 }
 
 export function AddNode() {
@@ -271,7 +278,8 @@ export function NodeActions({ node }: { node: StatusNode }) {
   // The node refuses a loss that the user has not seen and accepted.
   const remove = (form: FormData) => {
     const url = form.has('force') ? `${path}?force` : path;
-    return describe(requestJson(url, { method: 'DELETE' }), `${id} is being removed.`);
+    const response = requestJson<ChangeResponse>(url, { method: 'DELETE' });
+    return describe(response, `${id} is being removed.`, (signal) => departureOf(id, signal));
   };
   return (
     <div className="row end">

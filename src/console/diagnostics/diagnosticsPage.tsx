@@ -4,8 +4,10 @@ import type {
   Diagnostics,
   OptionalKey,
 } from '../../protocol/http/diagnostics.js';
+import { combineBigKeys, combineHotKeys, describeBigKeys } from '../../protocol/http/keyReports.js';
 import { useDenial } from '../api/permissions.js';
 import {
+  estimated,
   formatBytes,
   formatCount,
   formatDateTime,
@@ -24,7 +26,7 @@ import { Permitted } from '../ui/states.tsx';
 import type { Column } from '../ui/table.tsx';
 import { HitRatioCard, PREFIXES_PATH } from './hitRatio.tsx';
 import { LiveRequestsCard } from './liveRequests.tsx';
-import { Report, type ReportSpec } from './report.tsx';
+import { type NodeRow, type Nodes, Report, type ReportSpec, rowsByNode } from './report.tsx';
 
 const MAX_LOG_TEXT = 1000;
 const LEVEL_TONES: Readonly<Record<string, Tone>> = {
@@ -55,10 +57,11 @@ const KEY = {
   cell: (row: OptionalKey) => <KeyName name={row} />,
 } as const;
 const NODE = { title: 'Node', cell: (row: { node: string }) => row.node };
+const NODES = { ...NODE, title: 'Nodes' };
 const TIME = { title: 'Time', cell: (row: { time_ms: number }) => formatDateTime(row.time_ms) };
 
 /** Hides a report's types, so that all of them fit into one list. */
-function tabOf<Name extends keyof Diagnostics, Row>(spec: ReportSpec<Name, Row>) {
+function tabOf<Name extends keyof Diagnostics, Row extends NodeRow>(spec: ReportSpec<Name, Row>) {
   const { name, title } = spec;
   const content = <Report key={title} {...spec} />;
   return { name, title, path: `/v1/diagnostics/${name}`, content };
@@ -70,13 +73,17 @@ const HOT_KEYS = tabOf({
   isLive: true,
   describe: () => 'Estimated from sampled requests of about the last minute',
   emptyText: 'No requests were sampled',
-  rowsOf: ({ keys }: Diagnostics['hotkeys']) => keys,
+  rowsOf: combineHotKeys,
   rankOf: (row) => row.per_second,
   columns: [
     KEY,
-    NODE,
-    { title: 'Requests', kind: 'number', cell: (row) => formatRate(row.per_second) },
-    { title: 'Writes', kind: 'number', cell: (row) => formatPercent(100 * row.write_share) },
+    NODES,
+    { title: 'Requests', kind: 'number', cell: (row) => estimated(formatRate)(row.per_second) },
+    {
+      title: 'Writes',
+      kind: 'number',
+      cell: (row) => estimated(formatPercent)(100 * row.write_share),
+    },
   ],
 });
 
@@ -85,16 +92,11 @@ const LARGE_KEYS = tabOf({
   title: 'Large keys',
   isLive: false,
   isScanned: ({ complete }) => complete,
-  describe(nodes) {
-    const count = sumOf(nodes, (n) => n.sampled);
-    if (nodes.some((n) => n.complete === false)) return `Scanning: ${plural(count, 'key')} so far`;
-    const noun = nodes.every((n) => n.complete) ? 'key' : 'sampled key';
-    return `The largest of ${plural(count, noun)}`;
-  },
+  describe: describeBigKeys,
   emptyText: 'No keys were found',
-  rowsOf: ({ keys }: Diagnostics['bigkeys']) => keys,
+  rowsOf: combineBigKeys,
   rankOf: (row) => row.bytes,
-  columns: [KEY, NODE, { title: 'Size', kind: 'number', cell: (row) => formatBytes(row.bytes) }],
+  columns: [KEY, NODES, { title: 'Size', kind: 'number', cell: (row) => formatBytes(row.bytes) }],
 });
 
 const SLOW_REQUESTS = tabOf({
@@ -104,7 +106,7 @@ const SLOW_REQUESTS = tabOf({
   describe: (nodes) =>
     `Requests that took longer than ${formatMilliseconds(nodes[0]?.threshold_ms)}`,
   emptyText: 'No slow requests',
-  rowsOf: ({ requests }: Diagnostics['slowlog']) => requests,
+  rowsOf: (nodes: Nodes<'slowlog'>) => rowsByNode(nodes, ({ requests }) => requests),
   rankOf: (row) => row.time_ms,
   columns: [
     TIME,
@@ -132,7 +134,8 @@ const CLIENTS = tabOf({
     return `${formatCount(listed)} of ${plural(all, 'connection')}; HTTP is not listed`;
   },
   emptyText: 'No clients are connected',
-  rowsOf: ({ clients }: Diagnostics['clients']) => clients.filter(({ kind }) => kind === 'client'),
+  rowsOf: (nodes: Nodes<'clients'>) =>
+    rowsByNode(nodes, ({ clients }) => clients.filter(({ kind }) => kind === 'client')),
   rankOf: (row) => row.age_ms,
   columns: [
     { title: 'Name', kind: 'wide', cell: (row) => printable(row.name) || '–' },
@@ -154,7 +157,8 @@ const LINKS = tabOf({
     return `${formatCount(listed)} of ${plural(all, 'link')} between nodes`;
   },
   emptyText: 'No other node is connected',
-  rowsOf: ({ clients }: Diagnostics['clients']) => clients.filter(({ kind }) => kind === 'peer'),
+  rowsOf: (nodes: Nodes<'clients'>) =>
+    rowsByNode(nodes, ({ clients }) => clients.filter(({ kind }) => kind === 'peer')),
   rankOf: (row) => row.age_ms,
   columns: [
     { title: 'From', kind: 'name', cell: (row) => printable(row.name) || '–' },
@@ -183,7 +187,7 @@ const LOGS = tabOf({
   isLive: true,
   describe: () => 'The most recent lines of each node, the newest first',
   emptyText: 'Nothing was logged',
-  rowsOf: ({ lines }: Diagnostics['logs']) => lines,
+  rowsOf: (nodes: Nodes<'logs'>) => rowsByNode(nodes, ({ lines }) => lines),
   rankOf: (row) => row.time_ms,
   columns: [
     TIME,

@@ -7,7 +7,7 @@ import {
   type PrefixOutcome,
 } from '../../protocol/http/prefixReads.js';
 import { useJson } from '../api/resource.js';
-import { formatCompact, formatDuration, formatPercent, printable } from '../format.js';
+import { estimated, formatCompact, formatDuration, formatPercent, printable } from '../format.js';
 import { useParameter } from '../route.js';
 import { NodeSelect } from '../ui/form.tsx';
 import { Card } from '../ui/layout.tsx';
@@ -24,7 +24,7 @@ function shareColumn(
 ): Column<PrefixOutcome> {
   const cell = (row: PrefixOutcome): string => {
     const share = shareOf(row);
-    return formatPercent(share && 100 * share);
+    return estimated(formatPercent)(share && 100 * share);
   };
   return { title, kind: 'number', cell };
 }
@@ -40,7 +40,7 @@ function prefixCell({ prefix, database }: PrefixOutcome) {
 
 const COLUMNS: readonly Column<PrefixOutcome>[] = [
   { title: 'Prefix', kind: 'wide', cell: prefixCell },
-  { title: 'Reads', kind: 'number', cell: ({ reads }) => formatCompact(reads) },
+  { title: 'Reads', kind: 'number', cell: ({ reads }) => estimated(formatCompact)(reads) },
   shareColumn('Hit ratio', (row) => row.hit_ratio),
   shareColumn('Of all misses', (row) => row.miss_share),
   ...Object.entries(MISS_CAUSES).map(([cause, label]) =>

@@ -2,7 +2,7 @@
 import { useEffect, useState } from 'react';
 import { systemRandom } from '../../base/random.js';
 import type { ByNode, Diagnostics } from '../../protocol/http/diagnostics.js';
-import { HIDDEN_KEYS_NOTE } from '../../protocol/http/omissions.js';
+import { HIDDEN_KEYS_NOTE, NO_RESPONSE_NOTE } from '../../protocol/http/omissions.js';
 import { useJson } from '../api/resource.js';
 import { useParameter } from '../route.js';
 import { Button } from '../ui/button.tsx';
@@ -13,7 +13,19 @@ import { type Column, Table } from '../ui/table.tsx';
 
 const POLL_MS = 5000;
 
-export interface ReportSpec<Name extends keyof Diagnostics, Row> {
+export type NodeRow = { readonly node: string };
+
+export type Nodes<Name extends keyof Diagnostics> = ByNode<Diagnostics[Name]>['nodes'];
+
+/** The rows of a report in which each belongs to one node. */
+export function rowsByNode<Part extends NodeRow, Row>(
+  nodes: readonly Part[],
+  rowsOf: (report: Part) => readonly Row[],
+): (Row & NodeRow)[] {
+  return nodes.flatMap((one) => rowsOf(one).map((row) => ({ ...row, node: one.node })));
+}
+
+export interface ReportSpec<Name extends keyof Diagnostics, Row extends NodeRow> {
   readonly name: Name;
   readonly title: string;
   /** False for a report that is costly or constant, and so is loaded only on request. */
@@ -22,10 +34,10 @@ export interface ReportSpec<Name extends keyof Diagnostics, Row> {
   readonly isScanned?: (report: Diagnostics[Name]) => boolean | undefined;
   readonly describe: (nodes: readonly Diagnostics[Name][], rowCount: number) => string;
   readonly emptyText: string;
-  readonly rowsOf: (report: Diagnostics[Name]) => readonly Row[];
+  readonly rowsOf: (nodes: Nodes<Name>) => Row[];
   /** Rows are shown from the highest rank down. */
   readonly rankOf: (row: Row) => number;
-  readonly columns: readonly Column<NoInfer<Row> & { readonly node: string }>[];
+  readonly columns: readonly Column<NoInfer<Row>>[];
 }
 
 function matches(row: object, filter: string): boolean {
@@ -33,7 +45,9 @@ function matches(row: object, filter: string): boolean {
   return texts.join(' ').toLowerCase().includes(filter.toLowerCase());
 }
 
-export function Report<Name extends keyof Diagnostics, Row>(spec: ReportSpec<Name, Row>) {
+export function Report<Name extends keyof Diagnostics, Row extends NodeRow>(
+  spec: ReportSpec<Name, Row>,
+) {
   const { title, columns, rankOf } = spec;
   const [isPaused, setPaused] = useState(false);
   const intervalMs = spec.isLive && !isPaused ? POLL_MS : undefined;
@@ -51,14 +65,13 @@ export function Report<Name extends keyof Diagnostics, Row>(spec: ReportSpec<Nam
   const [filter, setFilter] = useState('');
   const all = report.data?.nodes ?? [];
   const nodes = all.filter((one) => node === '' || one.node === node);
-  const ranked = nodes
-    .flatMap((one) => spec.rowsOf(one).map((row) => ({ ...row, node: one.node })))
-    .sort((a, b) => rankOf(b) - rankOf(a));
+  const ranked = spec.rowsOf(nodes).sort((a, b) => rankOf(b) - rankOf(a));
   const rows = ranked.filter((row) => filter === '' || matches(row, filter));
   const hasHidden = nodes.some((one) => 'hidden' in one && Boolean(one.hidden));
   const unfilteredText = hasHidden ? 'No key that you may read' : spec.emptyText;
-  const emptyText = filter === '' ? unfilteredText : 'Nothing matches the filter';
-  const subtitle = report.data && spec.describe(nodes, ranked.length);
+  const noRowsText = filter === '' ? unfilteredText : 'Nothing matches the filter';
+  const emptyText = nodes.length === 0 ? NO_RESPONSE_NOTE : noRowsText;
+  const subtitle = nodes.length === 0 ? undefined : spec.describe(nodes, ranked.length);
   const controls = (
     <>
       <Filter onChange={setFilter} />

@@ -1,5 +1,5 @@
 /** The editor of a value or an element. Its switch shows the same bytes in another format. */
-import { useState } from 'react';
+import { type KeyboardEvent, useState } from 'react';
 import { messageOf } from '../../base/errors.js';
 import { Choice, TextArea, textOf } from '../ui/form.tsx';
 import { Notice } from '../ui/states.tsx';
@@ -9,9 +9,17 @@ interface BytesFieldProps {
   readonly label: string;
   readonly name: string;
   readonly rows: number;
+  /** In a name, Enter submits the form as in any single line. Shift+Enter breaks the line. */
+  readonly isName?: boolean;
   readonly formats?: readonly Format[];
   readonly initial?: Uint8Array | undefined;
   readonly initialFormat?: Format;
+}
+
+function submitOnEnter(event: KeyboardEvent<HTMLTextAreaElement>): void {
+  if (event.key !== 'Enter' || event.shiftKey || event.nativeEvent.isComposing) return;
+  event.preventDefault();
+  event.currentTarget.form?.requestSubmit();
 }
 
 export function BytesField(props: BytesFieldProps) {
@@ -32,6 +40,7 @@ export function BytesField(props: BytesFieldProps) {
         {...{ label, name, rows }}
         className="bytes-field"
         value={draft.text}
+        onKeyDown={props.isName ? submitOnEnter : undefined}
         onChange={({ target }) => show(() => ({ ...draft, text: target.value }))}
       >
         <Choice

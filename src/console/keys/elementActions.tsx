@@ -9,7 +9,14 @@ import { Choice, Field, textOf } from '../ui/form.tsx';
 import { Badge } from '../ui/layout.tsx';
 import { BytesField, draftIn } from './bytesField.tsx';
 import { bytesOf, fromJsonBytes, readableText, toHex, toJsonBytes } from './encoding.js';
-import { editCollection, type Item, MAX_VALUE_BYTES } from './keyApi.js';
+import {
+  type ElementPage,
+  editCollection,
+  editListElement,
+  type Item,
+  ifUnchanged,
+  MAX_VALUE_BYTES,
+} from './keyApi.js';
 
 const PATH = '/v1/collections/';
 const ENDS = ['At the end', 'At the start'] as const;
@@ -26,6 +33,7 @@ export function ElementFields({ type, element }: { type: CollectionType; element
           label="Field"
           name="field"
           rows={1}
+          isName
           initial={fromJsonBytes(element?.field ?? '')}
         />
       )}
@@ -33,6 +41,7 @@ export function ElementFields({ type, element }: { type: CollectionType; element
         label={isMember ? 'Member' : 'Value'}
         name="value"
         rows={isMember ? 2 : 4}
+        isName={isMember}
         initial={fromJsonBytes(element?.value ?? '')}
       />
       {type === 'zset' && (
@@ -87,29 +96,35 @@ function sizeProblem({ field = '', value }: JsonElement): string | undefined {
     : undefined;
 }
 
-export function ElementActions(
-  props: CollectionProps & { row: ElementRow; onRemoved: CollectionProps['onChanged'] },
-) {
-  const { type, item, row } = props;
+type ElementProps = CollectionProps & { readonly page: ElementPage; readonly row: ElementRow };
+
+function saveElement({ type, item, page, row }: ElementProps, put: JsonElement): Promise<string> {
+  if (type === 'list')
+    return editListElement(item, page, row, { put: { ...put, index: row.index } });
+  const isRenamed = JSON.stringify(nameOf(put)) !== JSON.stringify(nameOf(row));
+  // Without the condition, it would undo a concurrent change, or create an expired key again.
   const expect = { value: row.value, score: row.score };
+  return editCollection(item, { type, put, remove: isRenamed ? nameOf(row) : undefined, expect });
+}
+
+function removeElement({ type, item, page, row }: ElementProps): Promise<string> {
+  const remove = type === 'list' ? row.index : nameOf(row);
+  // The entries of a stream never change.
+  if (type === 'stream') return editCollection(item, { type, remove });
+  // A request may have no room for the element itself.
+  if (sizeProblem(row)) return editCollection(item, { type, remove }, ifUnchanged(page));
+  if (type === 'list') return editListElement(item, page, row, { remove });
+  return editCollection(item, { type, remove, expect: { value: row.value, score: row.score } });
+}
+
+export function ElementActions(props: ElementProps) {
+  const { type, row, onChanged } = props;
   const save = async (form: FormData): Promise<string> => {
-    const put = elementOf(type, form);
-    const isRenamed = JSON.stringify(nameOf(put)) !== JSON.stringify(nameOf(row));
-    const edit =
-      type === 'list'
-        ? { put: { ...put, index: row.index } }
-        : { put, remove: isRenamed ? nameOf(row) : undefined };
-    // Without the condition, it would undo a concurrent change, or create an expired key again.
-    props.onChanged(await editCollection(item, { type, ...edit, expect }));
+    onChanged(await saveElement(props, elementOf(type, form)));
     return 'Element saved.';
   };
   const remove = async (): Promise<string> => {
-    // After any other change of a list, an index may name another element.
-    const removal =
-      type === 'list'
-        ? editCollection(item, { type, remove: row.index, expect })
-        : editCollection(item, { type, remove: nameOf(row) });
-    props.onRemoved(await removal);
+    onChanged(await removeElement(props));
     return 'Element removed.';
   };
   return (

@@ -81,21 +81,15 @@ const FIND_PATTERNS: Readonly<Partial<Record<CollectionType, string>>> = {
   stream: '[0-9]{1,19}(-[0-9]{1,19})?',
 };
 
-interface ElementsProps extends CollectionProps {
-  /** Called in place of `onChanged` when the last element, and so the key, is removed. */
-  readonly onEmptied: () => void;
-}
-
-function Rows({ page, onEmptied, ...collection }: ElementsProps & { page: ElementPage }) {
-  const { position, length, elements } = page;
+function Rows({ page, ...collection }: CollectionProps & { page: ElementPage }) {
+  const { position, elements } = page;
   if (elements.length === 0) return <Placeholder title="No such element" />;
   const offset = 'offset' in position ? position.offset : 0;
   const rows = elements.map((element, at) => ({ ...element, index: offset + at }));
-  const onRemoved = length === 1 && page.type !== 'stream' ? onEmptied : collection.onChanged;
   const actions: Column<ElementRow> = {
     title: 'Actions',
     kind: 'actions',
-    cell: (row) => <ElementActions {...collection} row={row} onRemoved={onRemoved} />,
+    cell: (row) => <ElementActions {...collection} page={page} row={row} />,
   };
   const expiry = elements.some((it) => it.expiry_ms !== undefined) ? [EXPIRY_COLUMN] : [];
   return (
@@ -149,7 +143,7 @@ function usePosition(type: CollectionType): Position {
   }, [type, member, offset, trail]);
 }
 
-export function Elements(props: ElementsProps) {
+export function Elements(props: CollectionProps) {
   const { type, item, onChanged } = props;
   const position = usePosition(type);
   const member = 'member' in position ? position.member : '';

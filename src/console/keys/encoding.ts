@@ -69,7 +69,8 @@ export function parseHex(text: string): Uint8Array<ArrayBuffer> {
   return Uint8Array.from(digits.match(/../g) ?? [], (pair) => Number.parseInt(pair, 16));
 }
 
-export const FORMATS = ['Text', 'JSON', 'Hex'] as const;
+export const TEXT_FORMATS = ['Text', 'JSON'] as const;
+export const FORMATS = [...TEXT_FORMATS, 'Hex'] as const;
 export type Format = (typeof FORMATS)[number];
 
 /** Bytes as they are written in an editor. */

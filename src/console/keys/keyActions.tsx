@@ -1,7 +1,6 @@
 /** The dialogs that create, edit, expire and delete a key. */
 
 import { useState } from 'react';
-import { parseDuration } from '../../base/durations.js';
 import { COLLECTION_TYPES } from '../../protocol/collections.js';
 import { formatBytes, printable } from '../format.js';
 import { route } from '../route.js';
@@ -11,7 +10,7 @@ import { Choice, Field, textOf } from '../ui/form.tsx';
 import { Notice } from '../ui/states.tsx';
 import { BytesField, draftIn } from './bytesField.tsx';
 import { ElementFields, elementOf } from './elementActions.tsx';
-import { FORMATS } from './encoding.js';
+import { FORMATS, TEXT_FORMATS } from './encoding.js';
 import {
   type Address,
   collectionTypeOf,
@@ -21,20 +20,24 @@ import {
   expireItem,
   IF_ABSENT,
   type Item,
+  isEditedInHex,
   MAX_VALUE_BYTES,
   updateItem,
 } from './keyApi.js';
+import { parseTtl } from './ttl.js';
 
 const KEY_PATH = '/v1/keys/';
 const VALUE_FIELD = { label: 'Value', name: 'value', rows: 7, formats: FORMATS };
 
-const TTL_FIELD = {
-  label: 'Time to live',
-  name: 'ttl',
-  // The API reads a bare number as milliseconds, which few users would expect.
-  pattern: '[0-9.]+(ms|s|m|h|d)',
-};
-const TTL_HINT = 'With a unit, such as 30s, 10m, 2h or 7d.';
+const TTL_FIELD = { label: 'Time to live', name: 'ttl' };
+const TTL_HINT = 'With units, such as 30s, 1h 30m or 7d.';
+export const DELETE_ANYWAY = 'Delete it anyway, whatever it holds now';
+
+/** The form's time to live, as the API takes it. It is empty if the field is. */
+export function ttlIn(form: FormData): string {
+  const text = textOf(form, 'ttl');
+  return text === '' ? '' : `${parseTtl(text)}ms`;
+}
 
 function ExpiryFields({ ttlMs }: { ttlMs: number | null }) {
   const [isRemoved, setRemoved] = useState(false);
@@ -78,10 +81,10 @@ function NewValueFields() {
 }
 
 function createFrom(at: Address, form: FormData): Promise<string> {
-  const ttl = textOf(form, 'ttl');
+  const ttl = ttlIn(form);
   const type = COLLECTION_TYPES.find((candidate) => candidate === textOf(form, 'type'));
   if (type === undefined) return createItem(at, draftIn(form, 'value'), ttl);
-  const ttlMs = ttl === '' ? undefined : parseDuration(ttl);
+  const ttlMs = ttl === '' ? undefined : parseTtl(ttl);
   return editCollection(at, { type, put: elementOf(type, form), ttl_ms: ttlMs }, IF_ABSENT);
 }
 
@@ -127,10 +130,8 @@ interface ItemActionProps {
   readonly onDeleted: () => void;
 }
 
-export function EditFields(
-  props: Pick<Item, 'value' | 'format' | 'packed'> & { isMessagePack: boolean },
-) {
-  if (props.packed)
+export function EditFields(props: Pick<Item, 'value' | 'format' | 'packed'>) {
+  if (isEditedInHex(props))
     return (
       <>
         <BytesField {...VALUE_FIELD} initial={props.packed} initialFormat="Hex" />
@@ -140,10 +141,17 @@ export function EditFields(
         </p>
       </>
     );
+  // The hex of a JSON form would pass for the stored bytes.
+  const formats = props.packed ? TEXT_FORMATS : FORMATS;
   return (
     <>
-      <BytesField {...VALUE_FIELD} initial={props.value} initialFormat={props.format} />
-      {props.isMessagePack ? (
+      <BytesField
+        {...VALUE_FIELD}
+        formats={formats}
+        initial={props.value}
+        initialFormat={props.format}
+      />
+      {props.packed ? (
         <Notice tone="warn">
           Saving changes the encoding from MessagePack to JSON. Orlop's client reads both.
         </Notice>
@@ -157,7 +165,7 @@ export function EditFields(
 export function KeyActions({ item, onChanged, onDeleted }: ItemActionProps) {
   const name = printable(item.key, 60);
   const expire = async (form: FormData): Promise<string> => {
-    onChanged(await expireItem(item, form.has('never') ? 'never' : textOf(form, 'ttl')));
+    onChanged(await expireItem(item, form.has('never') ? 'never' : ttlIn(form)));
     return form.has('never') ? 'Expiry removed.' : 'Time to live set.';
   };
   return (
@@ -173,7 +181,7 @@ export function KeyActions({ item, onChanged, onDeleted }: ItemActionProps) {
           done="Value saved."
           isSnapshot
         >
-          <EditFields {...item} isMessagePack={item.type === 'msgpack'} />
+          <EditFields {...item} />
         </Action>
       )}
       <Action
@@ -190,7 +198,8 @@ export function KeyActions({ item, onChanged, onDeleted }: ItemActionProps) {
         variant="danger"
         title={`Delete ${name}`}
         needs={['DELETE', KEY_PATH]}
-        run={() => deleteItem(item).then<void>(onDeleted)}
+        run={(form) => deleteItem(item, form.has('force')).then<void>(onDeleted)}
+        override={DELETE_ANYWAY}
         done="Key deleted."
         isSnapshot
       >

@@ -9,12 +9,20 @@ import {
 import type {
   CollectionPage,
   GroupPage,
+  JsonElement,
   JsonKey,
   KeyMeta,
   PendingPage,
 } from '../../protocol/http/diagnostics.js';
 import { hasOnlyJsonTypes } from '../../protocol/messagePackTokens.js';
-import { ApiError, postOptions, type RequestOptions, request, requestJson } from '../api/http.js';
+import {
+  ApiError,
+  ChangedError,
+  postOptions,
+  type RequestOptions,
+  request,
+  requestJson,
+} from '../api/http.js';
 import {
   bytesOf,
   type Draft,
@@ -69,7 +77,7 @@ export interface Item extends KeyMeta, Address {
   readonly format: Format;
   /** An edit keeps it, so that clients read the same encoding and type name as before. */
   readonly contentType?: string | undefined;
-  /** The stored bytes, if `value` is their JSON form and lacks some of their types. */
+  /** The bytes of a MessagePack value, of which `value` is the JSON form. They may be cut too. */
   readonly packed?: Uint8Array | undefined;
   /** The read-your-writes token that the item was read with. */
   readonly session?: string | undefined;
@@ -80,8 +88,8 @@ export const collectionTypeOf = ({ type }: KeyMeta): CollectionType | undefined 
   COLLECTION_TYPES.find((candidate) => candidate === type);
 
 /** An edit or a deletion must name the version that the user saw. */
-const versionOf = ({ headers }: Response, { version }: KeyMeta): string =>
-  /\d+/.exec(headers.get('etag') ?? '')?.[0] ?? version;
+export const versionOf = ({ headers }: Response): string =>
+  /\d+/.exec(headers.get('etag') ?? '')?.[0] ?? '';
 
 const NO_VALUE = { value: new Uint8Array(0), isTruncated: false, format: 'JSON' } as const;
 
@@ -105,6 +113,8 @@ export interface StreamPosition {
 
 export interface ElementPage extends CollectionPage {
   readonly position: Position;
+  /** That of the collection, when these elements were read. */
+  readonly version: string;
   /** The next page of a stream, if there is one. */
   readonly older?: StreamPosition | undefined;
 }
@@ -120,8 +130,9 @@ export async function readElements(
       ? { before: position.before, limit: PAGE_ELEMENTS + 1 }
       : { ...position, limit: PAGE_ELEMENTS };
   const url = urlOf('collections', item, { ...range, ...INSPECT });
-  const stored = await requestJson<CollectionPage>(url, readOptions(item.session, signal));
-  const page = { ...stored, position };
+  const response = await request(url, readOptions(item.session, signal));
+  const stored: CollectionPage = await response.json();
+  const page = { ...stored, position, version: versionOf(response) };
   if (!('before' in position)) return page;
   const elements = stored.elements.slice(-PAGE_ELEMENTS).reverse();
   const older = { before: String(elements.at(-1)?.value), newer: position };
@@ -189,21 +200,30 @@ async function readContent({ body }: Response) {
 }
 
 /**
- * The bytes of a MessagePack value, unless JSON keeps all its types. They may be newer than what
- * the caller has read before, but an edit then fails on the version.
+ * The stored bytes, if `response` has the JSON form of a MessagePack value. They may be newer than
+ * that, but an edit then fails on the version.
  */
 export async function readPacked(
+  response: Response,
   url: string,
   options: RequestOptions,
+  isTruncated = false,
 ): Promise<Uint8Array | undefined> {
+  // Only for MessagePack does the representation depend on the request.
+  if (!/(^|[ ,])accept(,|$)/i.test(response.headers.get('vary') ?? '')) return undefined;
   const headers = { ...options.headers, accept: MESSAGE_PACK };
-  const bytes = new Uint8Array(await (await request(url, { ...options, headers })).arrayBuffer());
-  return hasOnlyJsonTypes(bytes) ? undefined : bytes;
+  const stored = await request(url, { ...options, headers });
+  if (isTruncated) return readPrefix(stored.body, MAX_VALUE_BYTES + 1);
+  return new Uint8Array(await stored.arrayBuffer());
 }
+
+/** Whether the value is MessagePack with types that its JSON form would change. */
+export const isEditedInHex = ({ packed }: Pick<Item, 'packed'>): boolean =>
+  packed !== undefined && !hasOnlyJsonTypes(packed);
 
 /** The content type with which an edit of an item is saved. */
 export const savedTypeOf = (item: Pick<Item, 'packed' | 'contentType'>): string | undefined =>
-  item.packed ? MESSAGE_PACK : item.contentType;
+  isEditedInHex(item) ? MESSAGE_PACK : item.contentType;
 
 /**
  * `session` is the read-your-writes token of a write. The value of `previous` is not loaded again
@@ -224,15 +244,14 @@ export async function readItem(
   const response = await request(url, options);
   const type = response.headers.get('content-type') ?? '';
   const content = await readContent(response);
-  const isConverted = meta.type === 'msgpack' && !content.isTruncated;
   return {
     ...meta,
     ...content,
     ...at,
     format: formatOf(type, content),
     contentType: type,
-    packed: isConverted ? await readPacked(url, options) : undefined,
-    version: versionOf(response, meta),
+    packed: await readPacked(response, url, options, content.isTruncated),
+    version: versionOf(response) || meta.version,
   };
 }
 
@@ -240,23 +259,35 @@ const EXISTS = 'This key exists already.';
 const CHANGED = 'The key has changed meanwhile. Cancel to see it as it is now.';
 const ELEMENT_EXISTS = 'An element with this name exists already.';
 const ELEMENT_CHANGED = 'The element has changed meanwhile. Cancel to see it as it is now.';
+const AMBIGUOUS =
+  'The list has changed meanwhile, and several elements have this value. ' +
+  'Cancel to see it as it is now.';
 
 /** Explains a condition that has failed. */
-export async function requestWrite(url: string, options: RequestOptions): Promise<Response> {
+export async function requestWrite(
+  url: string,
+  options: RequestOptions,
+  existsMessage = ELEMENT_EXISTS,
+): Promise<Response> {
   const { 'if-match': ifMatch, 'if-none-match': ifNoneMatch } = options.headers ?? {};
   try {
     return await request(url, options);
   } catch (error) {
     if (!(error instanceof ApiError && error.status === 412)) throw error;
-    if (ifMatch ?? ifNoneMatch) throw new Error(ifMatch ? CHANGED : EXISTS);
-    throw new Error(error.code === 'EXISTS' ? ELEMENT_EXISTS : ELEMENT_CHANGED);
+    if (error.code === 'NOT_FOUND') throw error;
+    if (ifMatch ?? ifNoneMatch) throw ifMatch ? new ChangedError(CHANGED) : new Error(EXISTS);
+    throw new Error(error.code === 'EXISTS' ? existsMessage : ELEMENT_CHANGED);
   }
 }
 
 /** Resolves to a read-your-writes token. */
-async function write(url: string, options: RequestOptions): Promise<string> {
+async function write(
+  url: string,
+  options: RequestOptions,
+  existsMessage?: string,
+): Promise<string> {
   const headers = { ...options.headers, 'orlop-session': 'new' };
-  const response = await requestWrite(url, { ...options, headers });
+  const response = await requestWrite(url, { ...options, headers }, existsMessage);
   return response.headers.get('orlop-session') ?? '';
 }
 
@@ -298,12 +329,41 @@ export function expireItem(item: Item, ttl: string): Promise<string> {
   return write(withTtl(item, ttl), { method: 'PATCH' });
 }
 
-export function deleteItem(item: Item): Promise<string> {
-  return write(urlOf('keys', item), { method: 'DELETE', headers: ifUnchanged(item) });
+/** Unless `isForced`, it deletes only the version that the user saw. */
+export const deleteOptions = (item: { version: string }, isForced: boolean): RequestOptions => ({
+  method: 'DELETE',
+  headers: isForced ? {} : ifUnchanged(item),
+});
+
+export function deleteItem(item: Item, isForced: boolean): Promise<string> {
+  return write(urlOf('keys', item), deleteOptions(item, isForced));
 }
 
 export function editCollection(at: Address, edit: CollectionEdit, condition = {}): Promise<string> {
   return write(urlOf('collections', at), postOptions(edit, condition));
+}
+
+/**
+ * Replaces or removes the element `seen` of a list. Its index holds only while the list is as on
+ * `page`. After that, its value identifies it, unless another element had or has that value too.
+ */
+export async function editListElement(
+  at: Address,
+  page: ElementPage,
+  seen: JsonElement,
+  change: Pick<CollectionEdit, 'put' | 'remove'>,
+): Promise<string> {
+  const edit = { type: 'list', ...change } as const;
+  try {
+    return await editCollection(at, edit, ifUnchanged(page));
+  } catch (error) {
+    if (!(error instanceof ChangedError)) throw error;
+  }
+  const value = JSON.stringify(seen.value);
+  if (page.elements.filter((it) => JSON.stringify(it.value) === value).length > 1)
+    throw new Error(AMBIGUOUS);
+  const expect = { value: seen.value, unique: true };
+  return write(urlOf('collections', at), postOptions({ ...edit, expect }), AMBIGUOUS);
 }
 
 export interface Deletion {

@@ -8,7 +8,7 @@ import { Choice } from '../ui/form.tsx';
 import { Facts } from '../ui/layout.tsx';
 import { Notice, Placeholder } from '../ui/states.tsx';
 import { Elements } from './elements.tsx';
-import { FORMATS, type Format, hexDump, indentJson } from './encoding.js';
+import { FORMATS, type Format, hexDump, indentJson, TEXT_FORMATS } from './encoding.js';
 import { KeyActions } from './keyActions.tsx';
 import { collectionTypeOf, type Item, MAX_VALUE_BYTES, readItem } from './keyApi.js';
 import { typeLabelOf } from './keyRow.tsx';
@@ -16,22 +16,26 @@ import { KeyView, StoredValue, useLiveKey } from './keyView.tsx';
 import { StreamGroups } from './streamGroups.tsx';
 import { EntryTags } from './tags.tsx';
 
-function render(value: Uint8Array, isTruncated: boolean, format: Format): string | undefined {
-  if (format === 'Hex') return hexDump(value);
+function render({ value, packed, isTruncated }: Item, format: Format): string | undefined {
+  if (format === 'Hex') return hexDump(packed?.subarray(0, MAX_VALUE_BYTES) ?? value);
   const text = new TextDecoder().decode(value, { stream: isTruncated });
   return format === 'Text' ? text : indentJson(text);
 }
 
 function Value({ item }: { item: Item }) {
+  const { value, packed } = item;
   const isCutJson = item.isTruncated && item.format === 'JSON';
   const [chosen, setFormat] = useState<Format>();
-  const format = chosen ?? (isCutJson ? 'Text' : item.format);
-  const { value, isTruncated } = item;
-  const text = useMemo(() => render(value, isTruncated, format), [value, isTruncated, format]);
+  // The value of siblings is a document about them, whose bytes are not stored.
+  const formats: readonly Format[] = item.type === 'siblings' ? TEXT_FORMATS : FORMATS;
+  const format = formats.find((it) => it === chosen) ?? (isCutJson ? 'Text' : item.format);
+  // biome-ignore lint/correctness/useExhaustiveDependencies: `item` is new at each poll
+  const text = useMemo(() => render(item, format), [value, format]);
+  const isCut = format === 'Hex' && packed ? packed.length > MAX_VALUE_BYTES : item.isTruncated;
   return (
     <>
-      <Choice label="View as" options={FORMATS} value={format} onChange={setFormat} />
-      {item.isTruncated && (
+      <Choice label="View as" options={formats} value={format} onChange={setFormat} />
+      {isCut && (
         <Notice tone="warn">Only the first {formatBytes(MAX_VALUE_BYTES)} are shown.</Notice>
       )}
       {text === undefined ? (
@@ -101,9 +105,7 @@ export function KeyDetail({ name, session, onLoaded, onDeleted }: KeyDetailProps
   const content = (item: Item) => {
     const type = collectionTypeOf(item);
     if (type === undefined) return <Value item={item} />;
-    const elements = (
-      <Elements key={type} type={type} item={item} onChanged={reload} onEmptied={onDeleted} />
-    );
+    const elements = <Elements key={type} type={type} item={item} onChanged={reload} />;
     return type === 'stream' ? <Stream item={item} entries={elements} /> : elements;
   };
   const actions = (item: Item) => (

@@ -2,7 +2,14 @@
 
 import { useState } from 'react';
 import type { KeyTotals, PrefixPage } from '../../protocol/http/diagnostics.js';
-import { formatBytes, formatCompact, formatCount, plural, printable } from '../format.js';
+import {
+  estimated,
+  formatBytes,
+  formatCompact,
+  formatCount,
+  plural,
+  printable,
+} from '../format.js';
 import { Button } from '../ui/button.tsx';
 import { Icon } from '../ui/icon.tsx';
 import { Placeholder } from '../ui/states.tsx';
@@ -28,9 +35,11 @@ function Figures({ totals, isEstimate }: { totals: KeyTotals; isEstimate: boolea
   return (
     <>
       <span className="figure count">
-        {isEstimate ? `≈ ${formatCompact(count)} keys` : plural(count, 'key')}
+        {isEstimate ? `${estimated(formatCompact)(count)} keys` : plural(count, 'key')}
       </span>
-      <span className="figure">{formatBytes(memoryBytes)}</span>
+      <span className="figure">
+        {isEstimate ? `≈ ${formatBytes(memoryBytes)}` : formatBytes(memoryBytes)}
+      </span>
     </>
   );
 }

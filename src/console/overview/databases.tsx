@@ -1,7 +1,7 @@
 /** The keys, memory and quota of each database, for one node or for the cluster. */
 import type { ByNode, Diagnostics } from '../../protocol/http/diagnostics.js';
 import { useJson } from '../api/resource.js';
-import { formatBytes, formatCount, formatPercent } from '../format.js';
+import { estimated, formatBytes, formatCount, formatPercent } from '../format.js';
 import { Badge, Card } from '../ui/layout.tsx';
 import { Loaded, Unreachable } from '../ui/states.tsx';
 import { type Column, Table } from '../ui/table.tsx';
@@ -40,9 +40,12 @@ export function DatabasesPanel({ node }: { node: string }) {
   const isSelected = (name: string): boolean => node === '' || name === node;
   const rows = databaseUsage(report.data?.nodes.filter((it) => isSelected(it.node)) ?? []);
   const keys = node === '' ? 'keys' : 'keysWithCopies';
+  // The keys of the other nodes are then a sample of all.
+  const isEstimate = node === '' && Boolean(report.data?.unreachable.length);
+  const formatKeys = isEstimate ? estimated(formatCount) : formatCount;
   const columns: Column<DatabaseUsage>[] = [
     { title: 'Database', kind: 'name', cell: nameCell },
-    { title: 'Keys', kind: 'number', cell: (row) => formatCount(row[keys]) },
+    { title: 'Keys', kind: 'number', cell: (row) => formatKeys(row[keys]) },
     { title: 'Memory', kind: 'number', cell: (row) => formatBytes(row.bytes) },
     { title: 'Evicted', kind: 'number', cell: (row) => formatCount(row.evicted) },
     { title: 'Refused', kind: 'number', cell: (row) => formatCount(row.refused) },

@@ -3,6 +3,7 @@ import type { JsonKey, StrongKeyPage } from '../../protocol/http/diagnostics.js'
 import { request } from '../api/http.js';
 import { addressProblem, type Draft } from '../keys/encoding.js';
 import {
+  deleteOptions,
   formatOf,
   IF_ABSENT,
   type Item,
@@ -11,6 +12,7 @@ import {
   readPacked,
   requestWrite,
   savedTypeOf,
+  versionOf,
 } from '../keys/keyApi.js';
 
 export const KEYS_PATH = '/v1/strong/keys';
@@ -21,7 +23,6 @@ export type ListedKey = StrongKeyPage['keys'][number];
 
 export interface StrongItem
   extends Pick<Item, 'key' | 'value' | 'format' | 'packed' | 'contentType' | 'version'> {
-  readonly isMessagePack: boolean;
   readonly ttlMs: number | undefined;
 }
 
@@ -44,16 +45,13 @@ export async function readItem(listed: JsonKey, signal: AbortSignal): Promise<St
   const { headers } = response;
   const value = new Uint8Array(await response.arrayBuffer());
   const contentType = headers.get('content-type') ?? '';
-  // Only for MessagePack does the representation depend on the request.
-  const isMessagePack = /(^|[ ,])accept(,|$)/i.test(headers.get('vary') ?? '');
   return {
     key: listed.key,
     value,
     format: formatOf(contentType, { value, isTruncated: false }),
-    isMessagePack,
-    packed: isMessagePack ? await readPacked(urlOf(listed), { signal }) : undefined,
+    packed: await readPacked(response, urlOf(listed), { signal }),
     contentType,
-    version: /\d+/.exec(headers.get('etag') ?? '')?.[0] ?? '',
+    version: versionOf(response),
     ttlMs: Number(headers.get('orlop-ttl-ms')) || undefined,
   };
 }
@@ -69,6 +67,6 @@ export function updateItem(item: StrongItem, draft: Draft): Promise<Response> {
   return requestWrite(`${urlOf(item)}?ttl=keep`, options);
 }
 
-export function deleteItem(item: StrongItem): Promise<Response> {
-  return requestWrite(urlOf(item), { method: 'DELETE', headers: ifUnchanged(item) });
+export function deleteItem(item: StrongItem, isForced: boolean): Promise<Response> {
+  return requestWrite(urlOf(item), deleteOptions(item, isForced));
 }

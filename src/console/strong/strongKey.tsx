@@ -4,7 +4,7 @@ import type { JsonKey } from '../../protocol/http/diagnostics.js';
 import { formatDuration, printable } from '../format.js';
 import { draftIn } from '../keys/bytesField.tsx';
 import { hexDump, indentJson } from '../keys/encoding.js';
-import { CreateAction, EditFields } from '../keys/keyActions.tsx';
+import { CreateAction, DELETE_ANYWAY, EditFields, ttlIn } from '../keys/keyActions.tsx';
 import { KeyView, StoredValue, useLiveKey } from '../keys/keyView.tsx';
 import { Action } from '../ui/action.tsx';
 import { TextArea, textOf } from '../ui/form.tsx';
@@ -23,7 +23,7 @@ export const formatExpiry = (ttlMs: number | undefined): string =>
 
 export function CreateStrongKey({ onCreated }: { onCreated: () => void }) {
   const create = async (form: FormData): Promise<void> => {
-    await createItem(textOf(form, 'key'), textOf(form, 'value'), textOf(form, 'ttl'));
+    await createItem(textOf(form, 'key'), textOf(form, 'value'), ttlIn(form));
     onCreated();
   };
   return (
@@ -59,7 +59,8 @@ function Actions({ item, onChanged, onDeleted }: ActionsProps) {
         variant="danger"
         title={`Delete ${name}`}
         needs={['DELETE', `${KEYS_PATH}/`]}
-        run={() => deleteItem(item).then<void>(onDeleted)}
+        run={(form) => deleteItem(item, form.has('force')).then<void>(onDeleted)}
+        override={DELETE_ANYWAY}
         done="Key deleted."
         isSnapshot
       >

@@ -1,6 +1,7 @@
 /** A button that opens a modal dialog, in which the user confirms a change. */
 import { type ReactNode, useEffect, useId, useRef, useState } from 'react';
 import { messageOf } from '../../base/errors.js';
+import { ChangedError } from '../api/http.js';
 import { type Denial, useDenial } from '../api/permissions.js';
 import { Button, type ButtonProps } from './button.tsx';
 import { useSubmit } from './form.tsx';
@@ -17,12 +18,15 @@ interface DialogProps {
   readonly run: (form: FormData) => Promise<string | Outcome> | Promise<void>;
   /** A fixed message, in place of the result of `run`. */
   readonly done?: string;
+  /** The label of the checkbox `force`, which is offered once `run` has thrown `ChangedError`. */
+  readonly override?: string;
   readonly children: ReactNode;
 }
 
 export function Dialog(props: DialogProps & { readonly onClose: () => void }) {
   const dialog = useRef<HTMLDialogElement>(null);
   const titleId = useId();
+  const [hasChanged, setChanged] = useState(false);
   useEffect(() => dialog.current?.showModal(), []);
   const { isBusy, error, onSubmit } = useSubmit(async (form) => {
     try {
@@ -31,6 +35,7 @@ export function Dialog(props: DialogProps & { readonly onClose: () => void }) {
       else showToast(props.done ?? message ?? '');
       dialog.current?.close();
     } catch (reason) {
+      if (reason instanceof ChangedError) setChanged(true);
       // The user may have closed the dialog while the request ran.
       if (!dialog.current?.open)
         showOutcome({ text: `${props.title} failed. ${messageOf(reason)}` });
@@ -44,6 +49,11 @@ export function Dialog(props: DialogProps & { readonly onClose: () => void }) {
         <h2 id={titleId}>{props.title}</h2>
         {props.children}
         {error && <Notice tone="bad">{error}</Notice>}
+        {hasChanged && props.override && (
+          <label className="row">
+            <input type="checkbox" name="force" /> {props.override}
+          </label>
+        )}
         <div className="row end">
           <Button onClick={() => dialog.current?.close()}>{isBusy ? 'Close' : 'Cancel'}</Button>
           <button type="submit" className={`button ${style}`} aria-disabled={isBusy}>

@@ -1,6 +1,8 @@
 /** Reports of what a job has done and left out. Unlike a toast, each stays until dismissed. */
+import { useEffect } from 'react';
 import { systemClock } from '../../base/clock.js';
 import { authorization } from '../api/http.js';
+import { type Loader, useResource } from '../api/resource.js';
 import { formatTime } from '../format.js';
 import { Store, useStore } from '../store.js';
 import { Button } from './button.tsx';
@@ -12,7 +14,11 @@ export interface Outcome {
   readonly details?: readonly string[];
   /** Whether the job is done, with nothing left out. */
   readonly isWhole?: boolean;
+  /** For a job that goes on: polled until it returns the outcome that replaces this one. */
+  readonly follow?: Loader<Outcome | undefined>;
 }
+
+const FOLLOW_MS = 2000;
 
 /** Each has its time, because what was in progress then may be done by now. */
 const outcomes = new Store<readonly (Outcome & { readonly timeMs: number })[]>([]);
@@ -23,6 +29,20 @@ authorization.subscribe(() => outcomes.set([]));
 export function showOutcome(outcome: Outcome): void {
   const others = outcomes.get().filter(({ text }) => text !== outcome.text);
   outcomes.set([{ ...outcome, timeMs: systemClock.nowMs() }, ...others]);
+}
+
+function dismiss(outcome: Outcome): void {
+  outcomes.set(outcomes.get().filter((other) => other !== outcome));
+}
+
+function Follower({ outcome, follow }: { outcome: Outcome; follow: Loader<Outcome | undefined> }) {
+  const { data: next } = useResource(follow, FOLLOW_MS);
+  useEffect(() => {
+    if (next === undefined) return;
+    dismiss(outcome);
+    showOutcome(next);
+  }, [outcome, next]);
+  return null;
 }
 
 export function Outcomes() {
@@ -39,9 +59,8 @@ export function Outcomes() {
               <p key={detail}>{detail}</p>
             ))}
           </div>
-          <Button onClick={() => outcomes.set(all.filter((other) => other !== outcome))}>
-            Dismiss
-          </Button>
+          <Button onClick={() => dismiss(outcome)}>Dismiss</Button>
+          {outcome.follow && <Follower outcome={outcome} follow={outcome.follow} />}
         </Notice>
       ))}
     </section>

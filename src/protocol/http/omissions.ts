@@ -46,3 +46,5 @@ export function evictionOmissions(evicted: number | undefined): string[] {
   if (evicted === 0) return [];
   return [`memory is full: ${evicted} keys were evicted meanwhile, counting each copy`];
 }
+
+export const NO_RESPONSE_NOTE = 'Not known, because this node does not respond.';

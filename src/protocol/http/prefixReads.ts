@@ -1,7 +1,7 @@
 /** Answers "why is my hit ratio low?" from `GET /v1/diagnostics/prefixes`. */
 import { sumOf } from '../../base/sum.js';
 import type { Diagnostics } from './diagnostics.js';
-import { HIDDEN_KEYS_NOTE } from './omissions.js';
+import { HIDDEN_KEYS_NOTE, NO_RESPONSE_NOTE } from './omissions.js';
 import { type MissCause, type PrefixRow, PrefixTable } from './prefixTable.js';
 
 export type { MissCause };
@@ -69,6 +69,7 @@ function explain({ prefix, database, misses, miss_share, hit_ratio, causes }: Pr
 }
 
 function summaryOf(nodes: readonly Diagnostics['prefixes'][], worst?: PrefixOutcome): string {
+  if (nodes.length === 0) return NO_RESPONSE_NOTE;
   if (!nodes.some(({ enabled }) => enabled))
     return 'Reads are not sampled, because --hit-ratio-curve is off.';
   const isPartial = nodes.some(({ hidden }) => hidden);

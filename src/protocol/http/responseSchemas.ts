@@ -365,6 +365,9 @@ export const HotKeys = byNode({
 
 export const BigKeys = byNode({
   sampled: int,
+  first_copies: int
+    .optional()
+    .describe('The sampled keys of which it is the first live owner. Their sum has each key once.'),
   complete: z.boolean().optional().describe('With `scan`: whether it has seen all keys.'),
   hidden,
   keys: listOf({ ...SAMPLED_KEY, bytes: int }),

@@ -58,6 +58,17 @@ if expiry > 0 then
   redis.call('HPEXPIREAT', key, string.format('%.0f', expiry), 'FIELDS', 1, newName)
 end`;
 
+/** Replaces the only element of a list that has a value. Without a new value, it removes it. */
+const IF_UNIQUE = `
+local key, expected, value = KEYS[1], ARGV[1], ARGV[2]
+local found = redis.call('LPOS', key, expected, 'COUNT', 2)
+if #found == 0 then
+  return redis.error_reply('MISMATCH the element has changed since it was read')
+end
+if #found > 1 then return redis.error_reply('EXISTS several elements have this value') end
+if value then redis.call('LSET', key, found[1], value) else redis.call('LREM', key, 1, expected) end
+`;
+
 function putCommand({ type, put }: CollectionEdit): Command | undefined {
   if (put === undefined) return undefined;
   const { field = '', value, score = '', index } = put;
@@ -112,6 +123,18 @@ function expectationOf({ type, put, remove, expect }: CollectionEdit): Argument[
   return [READS[type], name, expected, putName ?? name];
 }
 
+/** The script that runs `changes` if the element is as the edit expects. */
+function scriptOf(key: Uint8Array, edit: CollectionEdit, changes: readonly Command[]): Argument[] {
+  const { type, put, expect } = edit;
+  const expectation = expectationOf(edit);
+  if (!expect?.unique) {
+    const commands = changes.flatMap((command) => [command.length, ...command]);
+    return ['EVAL', IF_EXPECTED, 1, key, ...expectation, ...commands];
+  }
+  if (type !== 'list') throw new InvalidArgumentError('expect.unique is only for a list');
+  return ['EVAL', IF_UNIQUE, 1, key, expect.value, ...(put ? [put.value] : [])];
+}
+
 /** The conditions are those of a PUT, as far as a watched version can express them. */
 function watchedOf(key: Uint8Array, headers: RequestHeaders): WatchedKey[] {
   let condition: Condition;
@@ -139,12 +162,10 @@ export function collectionEditRequest(
   const changes = [putCommand(edit), ...removeCommands(edit), expire].filter(
     (command) => command !== undefined,
   );
-  const script = (): Argument[] => [
-    ...['EVAL', IF_EXPECTED, 1, key, ...expectationOf(edit)],
-    ...changes.flatMap((command) => [command.length, ...command]),
-  ];
   const calls =
-    edit.expect === undefined ? changes.map(([name, ...args]) => [name, key, ...args]) : [script()];
+    edit.expect === undefined
+      ? changes.map(([name, ...args]) => [name, key, ...args])
+      : [scriptOf(key, edit, changes)];
   const commands = calls.map((words) => words.map(bytesOf));
   return { id: 0, opcode: OP_CALL, key, value: encodeCall({ version: 2, commands, watched }) };
 }

@@ -96,6 +96,11 @@ export const IncrementRequest = z.strictObject({
 const bytes = z.union([text, z.strictObject({ base64 })], 'must be text, or an object with base64');
 const index = z.int().describe('From 0, or negative to count from the end.');
 
+const unique = z
+  .boolean()
+  .optional()
+  .describe('For a list: finds the element at any index, and fails if several have its value.');
+
 function editOf<Type extends string, Put extends z.ZodRawShape, Name extends z.ZodType>(
   type: Type,
   put: Put,
@@ -106,7 +111,7 @@ function editOf<Type extends string, Put extends z.ZodRawShape, Name extends z.Z
     put: z.strictObject(put).optional().describe('The element to add or to change.'),
     remove: remove.optional().describe('The field, member or index to remove after that.'),
     expect: z
-      .strictObject({ value: bytes, score: z.string().optional() })
+      .strictObject({ value: bytes, score: z.string().optional(), unique })
       .nullable()
       .optional()
       .describe('The element that is replaced or removed, as it was read; null if `put` is new.'),

@@ -61,8 +61,9 @@ export class ConsoleTab {
   }
 
   /** Chromium logs every failed request as an error, even if the page handles it. */
-  async expectFailedRequest(status: number): Promise<void> {
-    await expect.poll(() => this.problems, WAIT).toEqual([expect.stringContaining(`of ${status}`)]);
+  async expectFailedRequest(...statuses: number[]): Promise<void> {
+    const expected = statuses.map((status) => expect.stringContaining(`of ${status}`));
+    await expect.poll(() => this.problems, WAIT).toEqual(expected);
     this.problems.length = 0;
   }
 

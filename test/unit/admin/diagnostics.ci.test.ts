@@ -146,7 +146,9 @@ test('big keys are the live ones, are not counted as reads, and are cached', asy
     { key: 'paged', bytes: 500_000 },
     { key: 'small', bytes: 1 },
   ];
-  expect((await collect('bigkeys')).nodes).toEqual([{ node: 'standalone', sampled: 2, keys }]);
+  expect((await collect('bigkeys')).nodes).toEqual([
+    { node: 'standalone', sampled: 2, first_copies: 2, keys },
+  ]);
   expect(store.stats().hits).toBe(0);
   run(frameOf(set(0, 'new', 'x')));
   expect((await collect('bigkeys')).nodes[0].sampled).toBe(2);

@@ -8,6 +8,7 @@ import {
   parseHex,
   toHex,
 } from '../../../src/console/keys/encoding.js';
+import { parseTtl } from '../../../src/console/keys/ttl.js';
 
 it('a URL names exactly its key, or is refused', () => {
   const parts = fc.constantFrom('.', '/', '\\', '%2e', '?', '#', ' ', '\t', 'a', '😀', '\ud800');
@@ -50,4 +51,10 @@ it('escapes characters that would hide or reorder a key', () => {
   expect(printable('a\u202e\nb😀')).toBe('a\\u{202e}\\u{a}b😀');
   expect(printable('\u2028\u2029\u3164')).toBe('\\u{2028}\\u{2029}\\u{3164}');
   expect(printable('abcdef', 3)).toBe('abc…');
+});
+
+it('reads a time to live in several units, but no bare number', () => {
+  expect(['1h 30m', '1d 0h', '1.5s', '1m5ms'].map(parseTtl)).toEqual([54e5, 864e5, 1500, 60_005]);
+  for (const text of ['90', '1h 30', ' ', '0s', '-1s', '99999d', '1month'])
+    expect(() => parseTtl(text), text).toThrow(/^The time to live/);
 });
