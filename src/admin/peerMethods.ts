@@ -27,12 +27,12 @@ export interface PeerMethods {
     result: NodeReports[Topic];
   };
   liveRequests: { args: MonitorQuery; result: MonitorReport };
-  /** `refusal` is empty if the node has applied the change. */
+  /** `refusal` is empty if the node has applied the change. With `isSaved`, a restart keeps it. */
   changeSettings: {
     args: { readonly change: SettingsChange; readonly origin: Origin };
-    result: { readonly refusal: string };
+    result: { readonly refusal: string; readonly isSaved?: boolean };
   };
-  /** See `RunningSettings.unsaved`. It also has `notify-keyspace-events` if set at run time. */
+  /** See `RunningSettings.unconfigured`. It also has `notify-keyspace-events` if set at run time. */
   unsavedSettings: { args: null; result: Readonly<Record<string, string>> };
   keyPage: { args: NodePageRequest; result: NodePage };
   scanSource: { args: null; result: ScanSource };

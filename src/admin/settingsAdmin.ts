@@ -1,6 +1,6 @@
 /**
  * Changes the settings of this node and of its peers. Each node validates, applies and audits a
- * change by itself, and keeps it only in memory. See docs/reference/cli.md.
+ * change by itself, and saves it if it has a data directory. See docs/reference/cli.md.
  *
  * In the cluster's metadata, a change would need a majority, which may be missing just when the
  * change is needed. Rewriting the file fails on a read-only mount, and the next deployment undoes
@@ -15,6 +15,7 @@ import type { Logger } from '../base/logger.js';
 import { withResolvers } from '../base/promises.js';
 import type { Timer, Timers } from '../base/timers.js';
 import type { Config } from '../config/config.js';
+import { lettersOf } from '../config/keyspaceEvents.js';
 import { parseChange, RunningSettings, type SettingsChange } from '../config/runningSettings.js';
 import { badRequest } from '../protocol/badRequest.js';
 import { StatusError } from '../protocol/errors.js';
@@ -23,7 +24,7 @@ import { STATUS } from '../protocol/status.js';
 import { type AuditEvent, type Origin, UNKNOWN_ORIGIN } from '../security/audit.js';
 import type { ClusterView } from '../topology/view.js';
 import { parseRequest, RefusedChange } from './operations.js';
-import type { PeerRpc } from './peerMethods.js';
+import type { PeerMethods, PeerRpc } from './peerMethods.js';
 import { SettingsRequest } from './requestSchemas.js';
 
 export interface SettingsAdminDeps {
@@ -34,9 +35,12 @@ export interface SettingsAdminDeps {
   readonly writeAudit: (event: AuditEvent) => void;
   /** Resolves once all threads follow `next`. If it rejects, nothing has changed. */
   readonly apply: (next: Config, previous: Config) => Promise<void>;
+  /** Resolves once a restart would keep these values. A node without a data directory has none. */
+  readonly save?: ((values: Readonly<Record<string, string>>) => Promise<void>) | undefined;
 }
 
 type NodeOutcome = SettingsOutcome['nodes'][number];
+type ChangeResult = PeerMethods['changeSettings']['result'];
 type SettingsRpc = Pick<PeerRpc, 'serve' | 'call'>;
 
 const EVENTS = 'notify-keyspace-events';
@@ -55,6 +59,14 @@ function parseSettingsRequest(body: unknown) {
   return request;
 }
 
+/** Whether `theirs` has all of `own`, and more. */
+function isSuperset(theirs: readonly string[], own: readonly string[]): boolean {
+  return own.every((it) => theirs.includes(it)) && theirs.some((it) => !own.includes(it));
+}
+
+/** The databases of a value of `quota`. */
+const databasesOf = (quota = ''): string[] => quota.match(/\d+(?==)/g) ?? [];
+
 /** Runs on the main thread. */
 export class SettingsAdmin {
   readonly #deps: SettingsAdminDeps;
@@ -62,6 +74,8 @@ export class SettingsAdmin {
   #rpc: SettingsRpc | undefined;
   /** The peers whose settings have been compared with this node's, or are being. */
   readonly #compared = new Set<string>();
+  /** The settings that have changed since the start. No peer's value replaces theirs. */
+  readonly #changed = new Set<string>();
   #retry: Timer | undefined;
   readonly #started = withResolvers<void>();
   /** Updates run one at a time, and only after `start`. */
@@ -80,7 +94,11 @@ export class SettingsAdmin {
   start(rpc: SettingsRpc | undefined): void {
     this.#rpc = rpc;
     rpc?.serve('changeSettings', ({ change, origin }) => this.#changeHere(change, origin));
-    rpc?.serve('unsavedSettings', () => ({ ...this.#current.unsaved, ...this.#runTimeEvents }));
+    rpc?.serve('unsavedSettings', () => ({
+      ...this.#current.unconfigured,
+      ...this.#runTimeEvents,
+    }));
+    this.#warnOfOverrides();
     this.#started.resolve();
     const compare = (): void => this.#compareWithPeers();
     this.#deps.view.onTopology(compare);
@@ -113,7 +131,7 @@ export class SettingsAdmin {
     }
     if (unsaved.quota) await this.#adoptQuota(peer, unsaved.quota);
     // Its keys would have no events, and the client that has asked for them will not ask again.
-    if (unsaved[EVENTS] !== undefined && this.#runTimeEvents === undefined)
+    if (unsaved[EVENTS] !== undefined && this.#lacksEvents(unsaved[EVENTS]))
       await this.#changeHere({ [EVENTS]: unsaved[EVENTS] }, UNKNOWN_ORIGIN);
     const lacking = this.#current
       .describe()
@@ -132,10 +150,18 @@ export class SettingsAdmin {
     return isSet ? { [EVENTS]: keyspaceEvents } : undefined;
   }
 
-  /** Without any quota, this node would evict the keys that its peers protect. */
+  /** A saved value is out of date if the peer's was extended while this node was down. */
+  #lacksEvents(theirs: string): boolean {
+    const own = this.#runTimeEvents?.[EVENTS];
+    if (own === undefined) return true;
+    return !this.#changed.has(EVENTS) && isSuperset(lettersOf(theirs), lettersOf(own));
+  }
+
+  /** Without a quota for a database, this node would evict the keys that its peers protect. */
   async #adoptQuota(peer: string, quota: string): Promise<void> {
-    const { config, unsaved } = this.#current;
-    if (config.quotas !== undefined || 'quota' in unsaved) return;
+    const own = this.#current.overrides.quota;
+    if (this.#current.isConfigured('quota') || (own && this.#changed.has('quota'))) return;
+    if (!isSuperset(databasesOf(quota), databasesOf(own))) return;
     const { refusal } = await this.#changeHere({ quota }, UNKNOWN_ORIGIN);
     if (!refusal) this.#deps.log.info({ peer, quota }, 'adopted the run-time quotas of a peer');
   }
@@ -162,14 +188,17 @@ export class SettingsAdmin {
       : await this.#rpc?.call(node, 'changeSettings', { change, origin });
     if (response === undefined)
       return { node, outcome: 'unknown', reason: 'the node did not respond, and may have changed' };
-    const { refusal } = response;
-    return refusal ? { node, outcome: 'refused', reason: refusal } : { node, outcome: 'changed' };
+    const { refusal, isSaved } = response;
+    if (refusal) return { node, outcome: 'refused', reason: refusal };
+    return { node, outcome: 'changed', saved: isSaved === true };
   }
 
-  async #changeHere(change: SettingsChange, origin: Origin): Promise<{ refusal: string }> {
+  async #changeHere(change: SettingsChange, origin: Origin): Promise<ChangeResult> {
     try {
       await this.#update('apply_config', origin, (current) => current.withChange(change));
-      return { refusal: '' };
+      for (const name of Object.keys(change)) this.#changed.add(name);
+      const described = this.#current.describe().filter(({ name }) => name in change);
+      return { refusal: '', isSaved: described.every((it) => it.after_restart === undefined) };
     } catch (error) {
       return { refusal: messageOf(error) };
     }
@@ -187,14 +216,35 @@ export class SettingsAdmin {
       log.error({ reason: messageOf(error) }, 'configuration not reloaded; nothing has changed');
       return;
     }
-    const pending = this.#current.describe().filter((it) => it.after_restart !== undefined);
-    const warn = (dynamic: boolean, message: string): void => {
-      const names = pending.filter((it) => it.dynamic === dynamic).map(({ name }) => name);
-      if (names.length > 0) log.warn({ settings: names }, message);
-    };
-    warn(false, 'changed settings need a restart');
-    warn(true, 'settings that were set at run time keep their values');
+    const pending = this.#current
+      .describe()
+      .filter((it) => !it.dynamic && it.after_restart !== undefined)
+      .map(({ name }) => name);
+    if (pending.length > 0) log.warn({ settings: pending }, 'changed settings need a restart');
+    this.#warnOfOverrides();
     log.info({ settings }, 'configuration reloaded');
+  }
+
+  /** Whoever has edited the configuration would otherwise not learn why that has no effect. */
+  #warnOfOverrides(): void {
+    const settings = this.#current
+      .describe()
+      .filter(({ value, configured = value }) => configured !== value)
+      .map(({ name }) => name);
+    if (settings.length > 0)
+      this.#deps.log.warn({ settings }, 'settings that were set at run time keep their values');
+  }
+
+  /** A failure leaves the change in effect, because a full disk may be the reason for it. */
+  async #save(): Promise<void> {
+    const { save, log } = this.#deps;
+    if (save === undefined || this.#current.isSaved) return;
+    try {
+      await save(this.#current.overrides);
+      this.#current = this.#current.asSaved();
+    } catch (error) {
+      log.error({ reason: messageOf(error) }, 'settings not saved; a restart undoes their change');
+    }
   }
 
   /** Resolves to the settings that have changed. */
@@ -213,6 +263,7 @@ export class SettingsAdmin {
         this.#current = next;
         const settings = next.changesSince(previous);
         writeAudit({ ...event, outcome: 'succeeded', settings });
+        await this.#save();
         return settings;
       } catch (error) {
         writeAudit({ ...event, outcome: 'failed' });

@@ -2,6 +2,7 @@
 import { systemClock } from '../base/clock.js';
 import type { Config } from '../config/config.js';
 import { readFile, readPemFile } from '../config/readFile.js';
+import { withSavedSettings } from '../config/savedSettings.js';
 import { toJwtConfig } from '../config/securitySettings.js';
 import { toTlsConfig } from '../config/tlsSettings.js';
 import type { Rule } from '../config/validation.js';
@@ -27,5 +28,5 @@ const FILE_RULES: readonly Rule[] = [
 
 /** Throws one `InputError` with all problems of the settings and of the files that they name. */
 export function loadCheckedConfig(shell: Shell<SettingFlags>): Config {
-  return loadCliConfig(shell, FILE_RULES).config;
+  return withSavedSettings(loadCliConfig(shell, FILE_RULES).config);
 }

@@ -43,16 +43,17 @@ async function get(shell: Shell<Flags>, texts: readonly string[]): Promise<void>
   if (report.nodes.length === 0) shell.setExitCode(EXIT.connection);
   if (shell.flags.json) return print(shell, jsonText(report));
   const rows = groupSettings(report.nodes).flatMap(({ name, dynamic, variants }) =>
-    variants.map(({ value, origin, nodes, after_restart }) => [
+    variants.map(({ value, origin, nodes, configured, after_restart }) => [
       name,
       value || '-',
       origin,
       nodes.join(','),
       dynamic ? 'at run time' : 'by restart',
+      configured === '' ? '-' : (configured ?? ''),
       after_restart === '' ? '-' : (after_restart ?? ''),
     ]),
   );
-  const titles = ['SETTING', 'VALUE', 'ORIGIN', 'NODES', 'CHANGES', 'AFTER RESTART'];
+  const titles = ['SETTING', 'VALUE', 'ORIGIN', 'NODES', 'CHANGES', 'CONFIGURED', 'AFTER RESTART'];
   print(shell, formatTable([titles, ...rows]));
 }
 
@@ -65,9 +66,11 @@ async function change(settings: SettingsChange, shell: Shell<Flags>): Promise<vo
   const { nodes } = result;
   const rows = nodes.map(({ node, outcome, reason = '' }) => [node, outcome, reason]);
   printResult(shell, result, formatTable(rows));
-  const isReset = Object.values(settings).includes(null);
-  if (!isReset && !shell.flags.json)
-    warn(shell, 'a restart undoes this; to keep it, put it in the configuration too');
+  const unsaved = nodes.filter(({ outcome, saved }) => outcome === 'changed' && !saved);
+  if (unsaved.length > 0 && !shell.flags.json) {
+    const names = unsaved.map(({ node }) => node).join(', ');
+    warn(shell, `a restart undoes this on ${names}: only a writable data directory keeps a change`);
+  }
   if (nodes.some(({ outcome }) => outcome !== 'changed')) shell.setExitCode(EXIT.server);
 }
 
@@ -87,7 +90,7 @@ export function defineNodeSettings(parent: CliCommand): void {
   define('get', 'Shows the settings of running nodes.')
     .argument('[names...]', 'by default, all settings')
     .handle(get);
-  define('set', 'Changes settings of running nodes until they restart.')
+  define('set', 'Changes settings of running nodes. A data directory keeps the change.')
     .argument('<name value...>', 'one or more settings, each followed by its value')
     .handle((shell: Shell<Flags>, words: string[]) => change(parsePairs(words), shell));
   define('reset', 'Returns settings of running nodes to their configured values.')

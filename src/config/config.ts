@@ -380,6 +380,8 @@ export interface Config {
   readonly cluster: ClusterConfig;
   /** The settings that this was made from, secrets included. */
   readonly settings: readonly ResolvedSetting[];
+  /** The configuration without the settings of `savedSettings.ts`, if there are any. */
+  readonly configured?: Config;
 }
 
 /** The largest key plus record headers. */

@@ -16,6 +16,11 @@ export function eventClassesOf(letters: string): number {
   return CLASSES.reduce((mask, letter, bit) => mask | (Number(isOn(letter)) << bit), 0);
 }
 
+/** The letters, with those that `A` stands for in its place. */
+export function lettersOf(letters: string): string[] {
+  return [...letters].flatMap((letter) => (letter === 'A' ? CLASSES : letter));
+}
+
 /** The form in which Redis reports the setting. */
 export function normalizeEvents(letters: string): string {
   const among = (all: string[]): string => all.filter((it) => letters.includes(it)).join('');

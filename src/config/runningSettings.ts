@@ -50,14 +50,50 @@ export function parseChange(change: SettingsChange): Map<SettingName, EffectiveS
 
 const settingsOf = ({ settings }: Config) => settings as readonly EffectiveSetting[];
 
+const isFromRunTime = ({ origin }: EffectiveSetting): boolean => origin.kind === 'runtime';
+
+/** The text that `parseChange` turns into the setting again. */
+const textOf = (setting: EffectiveSetting): string =>
+  setting.value === undefined ? NONE : formatValue(setting);
+
+const textsOf = (settings: readonly EffectiveSetting[]): Record<string, string> =>
+  Object.fromEntries(settings.map((setting) => [setting.name, textOf(setting)]));
+
 /** Immutable, so that a change can be checked completely before it is applied. */
 export class RunningSettings {
   readonly config: Config;
   readonly #loaded: Config;
+  /** The values from run time that the data directory has. */
+  readonly #saved: readonly EffectiveSetting[];
 
-  constructor(config: Config, loaded = config) {
+  constructor(
+    config: Config,
+    loaded = config.configured ?? config,
+    saved: readonly EffectiveSetting[] = settingsOf(config).filter(isFromRunTime),
+  ) {
     this.config = config;
     this.#loaded = loaded;
+    this.#saved = saved;
+  }
+
+  /** The values from run time, as `withChange` takes them. */
+  get overrides(): Record<string, string> {
+    return textsOf(settingsOf(this.config).filter(isFromRunTime));
+  }
+
+  /** Whether the data directory has exactly the `overrides`. */
+  get isSaved(): boolean {
+    return isDeepStrictEqual(this.overrides, textsOf(this.#saved));
+  }
+
+  /** The settings once their `overrides` have been saved. */
+  asSaved(): RunningSettings {
+    return new RunningSettings(this.config, this.#loaded);
+  }
+
+  /** Whether the configuration, as it was last loaded, has a value for the setting. */
+  isConfigured(name: SettingName): boolean {
+    return find(this.#loaded, name).value !== undefined;
   }
 
   /** Throws `InputError`. */
@@ -82,7 +118,7 @@ export class RunningSettings {
       );
     }
     return this.#with(loaded, (current) =>
-      isDynamic(current.name) && current.origin.kind !== 'runtime' ? undefined : current,
+      isDynamic(current.name) && !isFromRunTime(current) ? undefined : current,
     );
   }
 
@@ -99,7 +135,7 @@ export class RunningSettings {
     const changed = (Object.keys({ ...before, ...after }) as (keyof Config)[])
       .filter((field) => !isDeepStrictEqual(before[field], after[field]))
       .map((field) => [field, after[field]]);
-    return new RunningSettings({ ...config, ...Object.fromEntries(changed) }, loaded);
+    return new RunningSettings({ ...config, ...Object.fromEntries(changed) }, loaded, this.#saved);
   }
 
   /** The settings whose values differ from those in `before`, with the new values. */
@@ -112,10 +148,23 @@ export class RunningSettings {
 
   /** The values of the safety settings that a restart would change. */
   get unsaved(): Record<string, string> {
-    const all = this.changesSince(new RunningSettings(this.#loaded));
-    return Object.fromEntries(
-      Object.entries(all).filter(([name]) => SAFETY_SETTINGS.includes(name as SettingName)),
+    return this.#safetySettingsUnlike((name) => this.#afterRestart(name));
+  }
+
+  /** The values of the safety settings that differ from the configured ones. */
+  get unconfigured(): Record<string, string> {
+    return this.#safetySettingsUnlike((name) => find(this.#loaded, name));
+  }
+
+  #safetySettingsUnlike(other: (name: SettingName) => EffectiveSetting): Record<string, string> {
+    const differing = SAFETY_SETTINGS.map((name) => find(this.config, name)).filter(
+      ({ name, value }) => value !== other(name).value,
     );
+    return Object.fromEntries(differing.map((setting) => [setting.name, formatValue(setting)]));
+  }
+
+  #afterRestart(name: SettingName): EffectiveSetting {
+    return this.#saved.find((setting) => setting.name === name) ?? find(this.#loaded, name);
   }
 
   /** The settings that all nodes must agree on. Equal meanings have equal texts. */
@@ -132,18 +181,22 @@ export class RunningSettings {
     };
   }
 
-  /** Secrets are masked. `after_restart` is present if a restart would change the value. */
+  /**
+   * Secrets are masked. `configured` is present if the value is from run time, and `after_restart`
+   * if a restart would change it.
+   */
   describe() {
     return settingsOf(this.config).map((setting) => {
       const { name, origin } = setting;
-      const loaded = find(this.#loaded, name);
-      const isCurrent = loaded.value === setting.value || this.#isWatched(name);
+      const restarted = this.#afterRestart(name);
+      const isCurrent = restarted.value === setting.value || this.#isWatched(name);
       return {
         name,
         value: formatValue(setting),
         origin: origin.label,
         dynamic: isDynamic(name),
-        ...(!isCurrent && { after_restart: formatValue(loaded) }),
+        ...(isFromRunTime(setting) && { configured: formatValue(find(this.#loaded, name)) }),
+        ...(!isCurrent && { after_restart: formatValue(restarted) }),
         help: getSetting(name).help,
       };
     });

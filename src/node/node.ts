@@ -28,6 +28,7 @@ import { bindHost, checkProtectedMode } from '../config/bindAddress.js';
 import type { Config, PortProtocol, ProtocolPorts } from '../config/config.js';
 import { openFilesMax } from '../config/machine.js';
 import { eventRingBytes } from '../config/processBudget.js';
+import { withSavedSettings } from '../config/savedSettings.js';
 import { shutdownTimeoutMs } from '../config/shutdownTimes.js';
 import { checkPlaintext } from '../config/tlsSettings.js';
 import { diskQueue } from '../persistence/disk/writeBehind.js';
@@ -60,6 +61,7 @@ import { NodeLogging } from './logging/nodeLogging.js';
 import { NodeSecurity } from './nodeSecurity.js';
 import type { PortListeners } from './portListeners.js';
 import { nodeStatusOf, openServiceNotifier, type ServiceNotifier } from './serviceNotifier.js';
+import { saveSettings } from './settingsFile.js';
 import {
   checkCertificateHost,
   checkConnectionLimit,
@@ -131,7 +133,7 @@ export interface StartOptions {
 export async function startNode(given: Config, options: StartOptions = {}): Promise<Node> {
   checkProtectedMode(given);
   checkPlaintext(given);
-  const config = withStateFolder(given);
+  const config = withStateFolder(withSavedSettings(given));
   checkDirectoryVersion(config);
   const name = expectedNodeName(config, config.port);
   const logging = await NodeLogging.open(config, name, systemTimers);
@@ -334,6 +336,7 @@ class RunningNode implements Node {
   }
 
   #createSettings(): SettingsAdmin {
+    const { dataDir } = this.#config;
     return new SettingsAdmin({
       config: this.#config,
       view: this.#view,
@@ -341,6 +344,7 @@ class RunningNode implements Node {
       log: this.#log,
       writeAudit: (event) => this.#parts.security.writeAudit(event),
       apply: (next, previous) => this.#reconfigure(next, previous),
+      save: dataDir === undefined ? undefined : (values) => saveSettings(dataDir, values),
     });
   }
 

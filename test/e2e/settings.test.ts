@@ -3,6 +3,7 @@
  * standby. The tests run in order.
  */
 
+import { readFileSync } from 'node:fs';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { DYNAMIC_SETTINGS } from '../../src/config/runningSettings.js';
 import type { SettingName } from '../../src/config/settings.js';
@@ -271,23 +272,29 @@ it('gives a restarted I/O thread the current settings', async () => {
   expect(await failOnEach('HVALS', 'hash')).not.toContain(false);
 });
 
-it('changes all nodes, names one that lacks the change, and forgets it in a restart', async () => {
+it('changes all nodes, names one that lacks the change, and keeps it in a data directory', async () => {
   await expect
     .poll(() => cli('set', 'max-work', '7000'))
     .toMatchObject({
       code: 0,
       stdout: 'a  changed\nb  changed\n',
-      stderr: expect.stringContaining('a restart undoes this'),
+      stderr: expect.stringContaining('a restart undoes this on b:'),
     });
   const audited = expect.objectContaining({ user: 'root', settings: { 'max-work': '7000' } });
   await expect.poll(() => auditLines(cluster.at(1))).toContainEqual(audited);
   await cluster.at(1).stop('SIGKILL');
   const { code, stdout } = await cli('set', 'max-work', '8000');
   expect([code, stdout]).toEqual([4, expect.stringMatching(/^a +changed\nb +(down|unknown) /)]);
-  await cluster.launch(1);
+  await a.stop('SIGKILL');
+  await cluster.launchAll();
+  a = cluster.at(0);
   await expect
     .poll(async () => (await cli('get', 'max-work')).stdout)
     .toMatch(/\nmax-work +8000 +run time +a +at run time +1000\nmax-work +1000000 +default +b /);
   const reset = await cli('reset', 'max-work', '--node', 'a', '--json');
-  expect(JSON.parse(reset.stdout)).toEqual({ nodes: [{ node: 'a', outcome: 'changed' }] });
+  expect(JSON.parse(reset.stdout)).toEqual({
+    nodes: [{ node: 'a', outcome: 'changed', saved: true }],
+  });
+  expect((await cli('get', 'max-work')).stdout).toMatch(/\nmax-work +1000 +file /);
+  expect(readFileSync(`${folder.path}/data/settings.json`, 'utf8')).not.toContain('max-work');
 });

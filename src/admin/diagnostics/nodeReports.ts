@@ -112,6 +112,7 @@ export function createNodeReporter(deps: NodeReporterDeps): NodeReporter {
       settings: settings().map((it) => ({
         ...it,
         value: maskUrls(it.value),
+        ...(it.configured && { configured: maskUrls(it.configured) }),
         ...(it.after_restart && { after_restart: maskUrls(it.after_restart) }),
       })),
     }),

@@ -1,6 +1,8 @@
 /** `orlop config`: prints or validates a configuration. Its subcommands talk to running nodes. */
-import { formatSettings } from '../../config/load.js';
+
+import { type EffectiveSetting, formatSettings } from '../../config/load.js';
 import { budgetWarning } from '../../config/processBudget.js';
+import { withSavedSettings } from '../../config/savedSettings.js';
 import { storeOptions } from '../../persistence/storeOptions.js';
 import { Store } from '../../store/store.js';
 import { loadCheckedConfig } from '../checkedConfig.js';
@@ -16,11 +18,11 @@ Examples:
   orlop config --check --config new.yaml      exits with 0 if valid, otherwise with 2
   ORLOP_MEMORY=2gb orlop config --json
   orlop config get fsync quota                the values on each running node
-  orlop config set log-level debug            on all nodes, until they restart
+  orlop config set log-level debug            on all nodes
   orlop config set max-work 50000 --node a
-  orlop config reset log-level
+  orlop config reset log-level                back to the configured value
 
-Precedence: flags, then environment variables (ORLOP_MAX_VALUE), then the file, then defaults.`;
+Precedence: config set, flags, environment variables (ORLOP_MAX_VALUE), the file, defaults.`;
 
 type ConfigFlags = SettingFlags & { readonly check?: boolean };
 
@@ -34,7 +36,9 @@ function check(shell: Shell<ConfigFlags>): void {
 }
 
 function show(shell: Shell<ConfigFlags>): void {
-  const settings = formatSettings(loadCliConfig(shell).settings);
+  const settings = formatSettings(
+    withSavedSettings(loadCliConfig(shell).config).settings as readonly EffectiveSetting[],
+  );
   const rows = settings.map(({ name, value, origin }) => [name, value, origin]);
   printResult(shell, settings, formatTable(rows));
 }

@@ -21,7 +21,10 @@ function describe(name: string, { nodes }: SettingsOutcome): string {
   const summary = `Changed ${name} on ${changed.join(', ') || 'no node'}.`;
   const problems = nodes.flatMap(({ node, reason }) => (reason ? [`${node}: ${reason}.`] : []));
   if (problems.length > 0) throw new Error([summary, ...problems].join(' '));
-  return summary;
+  const unsaved = nodes.filter(({ saved }) => !saved).map(({ node }) => node);
+  return unsaved.length === 0
+    ? summary
+    : `${summary} A restart undoes it on ${unsaved.join(', ')}.`;
 }
 
 function Fields({ setting: { help, variants }, nodes }: Omit<ChangeProps, 'onChange'>) {
@@ -49,7 +52,7 @@ function Fields({ setting: { help, variants }, nodes }: Omit<ChangeProps, 'onCha
         </select>
       </label>
       <p>
-        A node keeps the value until it restarts. To keep it longer, put it in the configuration.
+        A node with a data directory keeps the value over a restart, in place of the configured one.
       </p>
     </>
   );

@@ -38,7 +38,7 @@ function Name({ setting }: { setting: SettingGroup }) {
 function Values({ setting: { variants } }: { setting: SettingGroup }) {
   return (
     <ul className="variants">
-      {variants.map(({ value, origin, after_restart, nodes }) => (
+      {variants.map(({ value, origin, configured, after_restart, nodes }) => (
         <li key={nodes[0]}>
           <code>{printable(value) || '–'}</code>
           {after_restart !== undefined && (
@@ -47,6 +47,7 @@ function Values({ setting: { variants } }: { setting: SettingGroup }) {
           <small>
             {variants.length > 1 && `${nodes.join(', ')} · `}
             {printable(origin)}
+            {configured !== undefined && ` · configured: ${printable(configured) || 'none'}`}
           </small>
         </li>
       ))}

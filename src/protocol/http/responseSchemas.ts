@@ -457,6 +457,7 @@ export const Settings = byNode({
   settings: listOf({
     ...fields(string, 'name value origin help'),
     dynamic: z.boolean().describe('Whether it can change without a restart.'),
+    configured: string.optional().describe('For a value from run time: the one that it overrides.'),
     after_restart: string.optional().describe('Present if a restart would change the value.'),
   }),
 });
@@ -468,6 +469,7 @@ export const SettingsOutcome = z.object({
       .enum(['changed', 'refused', 'down', 'unknown'])
       .describe('A node that is `down` was not asked. With `unknown`, it did not respond.'),
     reason: string.optional().describe('Unless the outcome is `changed`.'),
+    saved: z.boolean().optional().describe('With `changed`: whether a restart keeps the change.'),
   }),
 });
 

@@ -4,7 +4,8 @@ import type { ByNode, Diagnostics } from './diagnostics.js';
 type Setting = Diagnostics['config']['settings'][number];
 
 /** A setting as some nodes have it. */
-export interface SettingVariant extends Pick<Setting, 'value' | 'origin' | 'after_restart'> {
+export interface SettingVariant
+  extends Pick<Setting, 'value' | 'origin' | 'configured' | 'after_restart'> {
   readonly nodes: string[];
 }
 
@@ -16,13 +17,18 @@ export interface SettingGroup extends Pick<Setting, 'name' | 'help' | 'dynamic'>
 export function groupSettings(nodes: ByNode<Diagnostics['config']>['nodes']): SettingGroup[] {
   const groups = new Map<string, SettingGroup>();
   for (const { node, settings } of nodes) {
-    for (const { name, help, dynamic, value, origin, after_restart } of settings) {
+    for (const { name, help, dynamic, value, origin, configured, after_restart } of settings) {
       const group = groups.get(name) ?? { name, help, dynamic, variants: [] };
       groups.set(name, group);
       const same = group.variants.find(
-        (it) => it.value === value && it.origin === origin && it.after_restart === after_restart,
+        (it) =>
+          it.value === value &&
+          it.origin === origin &&
+          it.configured === configured &&
+          it.after_restart === after_restart,
       );
-      if (same === undefined) group.variants.push({ value, origin, after_restart, nodes: [node] });
+      if (same === undefined)
+        group.variants.push({ value, origin, configured, after_restart, nodes: [node] });
       else same.nodes.push(node);
     }
   }

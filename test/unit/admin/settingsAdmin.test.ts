@@ -1,3 +1,5 @@
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { expect, test, vi } from 'vitest';
 import type { PeerRpc } from '../../../src/admin/peerMethods.js';
 import { SettingsAdmin } from '../../../src/admin/settingsAdmin.js';
@@ -5,9 +7,12 @@ import type { Config } from '../../../src/config/config.js';
 import type { Flags } from '../../../src/config/layers.js';
 import { configFromFlags } from '../../../src/config/load.js';
 import { DYNAMIC_SETTINGS } from '../../../src/config/runningSettings.js';
+import { withSavedSettings } from '../../../src/config/savedSettings.js';
 import { getSetting } from '../../../src/config/settings.js';
+import { saveSettings } from '../../../src/node/settingsFile.js';
 import { ClusterView } from '../../../src/topology/view.js';
 import { ManualTimers } from '../../support/manualTimers.js';
+import { tempDir } from '../../support/tempDir.js';
 import { firstTopology, member } from '../cluster/support/clusters.js';
 
 const ORIGIN = { user: 'ann', address: '10.0.0.1' };
@@ -17,9 +22,11 @@ function start(flags: Flags = {}, view = new ClusterView(), rpc?: object) {
   const apply = vi.fn(async (_next: Config, _previous: Config) => {});
   const log = { debug: vi.fn(), info: vi.fn(), warn: vi.fn(), error: vi.fn() };
   const writeAudit = vi.fn();
-  const config = configFromFlags({ ...BASE, ...flags });
+  const config = withSavedSettings(configFromFlags({ ...BASE, ...flags }));
+  const { dataDir } = config;
+  const save = dataDir === undefined ? undefined : saveSettings.bind(undefined, dataDir);
   const timers = new ManualTimers();
-  const admin = new SettingsAdmin({ config, view, timers, log, writeAudit, apply });
+  const admin = new SettingsAdmin({ config, view, timers, log, writeAudit, apply, save });
   admin.start(rpc as PeerRpc | undefined);
   const set = (settings: object) => admin.change({ settings }, ORIGIN);
   const describe = (name: string) => admin.current.describe().find((it) => it.name === name);
@@ -54,6 +61,34 @@ test.each([
   const { set, apply, describe } = start();
   await expect(set({ 'max-work': 7000, ...settings })).rejects.toThrow(message);
   expect([apply.mock.calls.length, describe('max-work')?.value]).toEqual([0, '5000']);
+});
+
+test('a data directory keeps a change over a restart, until it is reset', async () => {
+  const flags = { dataDir: tempDir(), quota: '1=1mb', 'notify-keyspace-events': 'Ex' };
+  const first = start(flags);
+  const change = { 'max-work': 7000, quota: 'none', 'notify-keyspace-events': '', fsync: 'always' };
+  expect((await first.set(change)).nodes).toMatchObject([{ saved: true }]);
+  expect(first.admin.current.unsaved).toEqual({});
+  const second = start(flags);
+  expect(second.admin.current.describe()).toEqual(first.admin.current.describe());
+  const shown = { value: '7000', origin: 'run time', configured: '5000' };
+  expect(second.describe('max-work')).toMatchObject(shown);
+  expect(second.log.warn).toHaveBeenCalledOnce();
+  await second.set({ quota: null });
+  expect(start(flags).admin.current.config).toMatchObject({ maxWork: 7000, quotas: [{}] });
+  expect(() => start({ ...flags, 'on-disk-full': 'continue' })).toThrow(/json: fsync always/);
+});
+
+test('a change that cannot be saved is in effect, and says that a restart undoes it', async () => {
+  const { admin, set, log } = start({ dataDir: join(tempDir(), 'missing') });
+  expect((await set({ fsync: 'always' })).nodes).toMatchObject([{ saved: false }]);
+  expect([admin.current.unsaved, log.error.mock.calls.length]).toEqual([{ fsync: 'always' }, 1]);
+});
+
+test.each(['', '[]', '{"policy": "lru"}', '{"fsync": "x"}'])('saved %j stops a start', (text) => {
+  const dataDir = tempDir();
+  writeFileSync(join(dataDir, 'settings.json'), text);
+  expect(() => start({ dataDir })).toThrow('Correct that file, or delete it');
 });
 
 test('concurrent changes build on each other, but not on one that failed', async () => {
@@ -127,7 +162,7 @@ function clusterView(): ClusterView {
 test('a node warns once of each peer that has a safety setting which it lacks', async () => {
   const peer = start();
   await peer.set({ consistency: 'quorum', fsync: 'never', 'max-work': 7000 });
-  const call = async (id: string) => ('be'.includes(id) ? peer.admin.current.unsaved : {});
+  const call = async (id: string) => ('be'.includes(id) ? peer.admin.current.unconfigured : {});
   const view = clusterView();
   const { log } = start({ fsync: 'never' }, view, { serve: vi.fn(), call });
   view.setDown([]);
@@ -158,6 +193,22 @@ test.each<[string, Flags, string, number]>([
   const { log, describe } = start(flags, clusterView(), { serve: vi.fn(), call });
   await expect.poll(() => log.info.mock.calls.length + log.warn.mock.calls.length).toBe(1);
   expect([describe('quota')?.value, log.warn.mock.calls.length]).toEqual([quota, warnings]);
+});
+
+test.each([
+  ['quota', '1=1mb', '1=1mb,2=1mb', '1=1mb,2=1mb'],
+  ['quota', '1=1mb', '1=2mb', '1=1mb'],
+  ['notify-keyspace-events', 'xE', 'AE', 'AE'],
+  ['notify-keyspace-events', 'AE', 'xE', 'AE'],
+])('a saved %s of %s beside a peer with %s becomes %s', async (name, own, theirs, expected) => {
+  const dataDir = tempDir();
+  await start({ dataDir }).set({ [name]: own });
+  const call = async (id: string) => (id === 'b' ? { [name]: theirs } : {});
+  const { describe, reload } = start({ dataDir }, clusterView(), { serve: vi.fn(), call });
+  await new Promise(setImmediate);
+  // A reload waits for the updates before it.
+  await reload({ dataDir });
+  expect(describe(name)?.value).toBe(expected);
 });
 
 test('a change for all nodes gives each outcome, and does not ask one that is down', async () => {

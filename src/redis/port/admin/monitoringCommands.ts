@@ -58,7 +58,7 @@ export const MONITORING_COMMANDS: readonly ConnectionCommand[] = [
     getConfig,
     { category: 'monitor', countsAs: ['config'] },
   ),
-  row('config|set', -4, 'Changes settings of the node until it restarts.', setConfig, {
+  row('config|set', -4, 'Changes settings of the node.', setConfig, {
     category: 'admin',
     countsAs: ['config', 'change_config'],
   }),

@@ -436,8 +436,8 @@ const MONITORING = {
 const SETTINGS = {
   getSettings: read('List the settings', 'Settings', SCOPE),
   changeSettings: {
-    summary: 'Change settings until the next restart',
-    description: 'Each node applies all of the settings or none.',
+    summary: 'Change settings at run time',
+    description: 'Each node applies all of the settings or none. A data directory keeps them.',
     body: 'SettingsRequest',
     responses: {
       200: ['Every node has the settings.', 'SettingsOutcome'],
