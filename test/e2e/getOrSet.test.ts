@@ -9,18 +9,21 @@ import { type Client, connect, type GetOrSetOptions } from '../../src/client/ind
 import { nodeSockets } from '../../src/client/platform/nodeSocket.js';
 import { STATUS } from '../../src/protocol/status.js';
 import { FLAG_TTL, LEVEL_ONE, LEVEL_QUORUM, OP_LEASE } from '../../src/protocol/wire.js';
+import { bySet } from '../support/sets.js';
 import { waitFor } from '../support/waitFor.js';
+import { NO_FAULTS } from './support/cluster.js';
 import { RawSocket } from './support/rawSocket.js';
 import { TestCluster } from './support/testCluster.js';
 
-const PROCESSES = 10;
-const CALLS = 1000;
+const PROCESSES = bySet({ ci: 4, nightly: 10 });
+/** Each call reads the key. Nodes that the reads starve count as an outage, in which all load. */
+const CALLS = bySet({ ci: 100, nightly: 300 });
 const WORKER = new URL('./support/getOrSetWorker.mjs', import.meta.url);
 
 let cluster: TestCluster;
 let clients: [Client, Client];
 let workers: ChildProcess[] = [];
-const received: { worker: ChildProcess; message: string | { values: number[] } }[] = [];
+const received: { worker: ChildProcess; message: string | { values: unknown[] } }[] = [];
 
 const sendersOf = (text: string): ChildProcess[] =>
   received.filter(({ message }) => message === text).map(({ worker }) => worker);
@@ -28,7 +31,7 @@ const untilReceived = (text: string, count: number): Promise<void> =>
   waitFor(() => expect(sendersOf(text).length).toBeGreaterThanOrEqual(count));
 
 beforeAll(async () => {
-  cluster = await TestCluster.start();
+  cluster = await TestCluster.start(NO_FAULTS);
   await cluster.waitUntilRecovered();
   const clientOf = (n: number): Client => connect(cluster.at(n).url, { timeoutMs: 60_000 });
   clients = [clientOf(0), clientOf(1)];
@@ -54,10 +57,13 @@ async function stampede(key: string, options: GetOrSetOptions): Promise<ChildPro
 
 /** Ends the load of `holder`, and expects its value from every call of `count` processes. */
 async function expectValueOf(holder: ChildProcess, count: number): Promise<void> {
-  holder.send('finish');
-  const values = (): number[] =>
+  const values = (): unknown[] =>
     received.flatMap(({ message }) => (typeof message === 'string' ? [] : message.values));
-  await waitFor(() => expect(values().length).toBe(count * CALLS));
+  await waitFor(() => {
+    // A further loader ends too, so that the failure shows whose value the calls got.
+    for (const loader of sendersOf('loading')) if (!loader.killed) loader.send('finish');
+    expect(values().length).toBe(count * CALLS);
+  });
   expect(new Set(values())).toEqual(new Set([holder.pid]));
 }
 

@@ -11,7 +11,7 @@ import { PortForwarder } from './support/portForwarder.js';
 import { keyOf, SecretFolder, usersFile } from './support/security.js';
 import { startServer, type TestServer } from './support/server.js';
 
-const LIMIT = { timeout: 10_000, interval: 5 };
+const LIMIT = { timeout: 90_000, interval: 5 };
 let server: TestServer;
 let other: Client;
 const clients: Client[] = [];

@@ -148,7 +148,7 @@ describe.each(NODES)('a $name node', ({ name, flags, uploads }) => {
         for (const socket of sockets) socket.destroy();
       });
       const countOpen = (): number => sockets.filter(({ destroyed }) => !destroyed).length;
-      await expect.poll(countOpen, { timeout: 30_000 }).toBeLessThanOrEqual(FITTING);
+      await expect.poll(countOpen).toBeLessThanOrEqual(FITTING);
       expect([countOpen() > 0, other.readyState]).toEqual([true, WebSocket.OPEN]);
       await store();
     },

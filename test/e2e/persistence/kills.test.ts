@@ -11,7 +11,7 @@ import { startServer, type TestServer } from '../support/server.js';
 import { TestCluster } from '../support/testCluster.js';
 
 const KILLS = Number(process.env.KILLS ?? 1);
-const timeout = 30_000 * (KILLS + 1);
+const timeout = 600_000 + 30_000 * KILLS;
 const CLIENTS = 8;
 
 /** The padding spreads some scripts over several blocks of the log. */

@@ -2,8 +2,9 @@
 // `getOrSet` calls. Its loader reports 'loading' and waits for the message 'finish'.
 import { connect } from '../../../dist/src/client/index.js';
 
-// A node that is silent for `hedgeMs` counts as hung, and then each process runs its own loader.
-const client = connect(process.argv[2], { timeoutMs: 60_000, hedgeMs: 10_000 });
+// A node that misses one of these limits counts as lost, and each process then runs its own loader.
+const limits = { timeoutMs: 60_000, connectTimeoutMs: 60_000, stallMs: 60_000, hedgeMs: 15_000 };
+const client = connect(process.argv[2], limits);
 let finish = () => {};
 
 function load() {
@@ -17,7 +18,8 @@ process.on('disconnect', () => process.exit());
 process.on('message', async (message) => {
   if (message === 'finish') return finish();
   const { key, calls, options } = message;
-  const results = Array.from({ length: calls }, () => client.getOrSet(key, load, options));
+  const call = () => client.getOrSet(key, load, { hardTimeout: '10m', ...options }).catch(String);
+  const results = Array.from({ length: calls }, call);
   // The first `has` follows the read of `getOrSet`, and the second its request for the lease.
   await client.has(key);
   await client.has(key);

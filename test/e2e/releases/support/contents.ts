@@ -33,6 +33,9 @@ const times = <T>(count: number, make: (n: number) => T): T[] =>
 const digestOf = (value: unknown): string =>
   createHash('sha256').update(JSON.stringify(value)).digest('base64url').slice(0, 12);
 
+const clientOf = ({ connect, server, token }: Access) =>
+  connect(server.url, { token, serializer: 'msgpack', timeoutMs: 60_000 });
+
 /** Runs `use` on each database that the release has. */
 async function withDatabases(
   { server, token }: Access,
@@ -136,7 +139,7 @@ export async function writeContents(access: Access, scale: number, hasBulk = tru
   });
   await writeRedisKeys(access, 'first', scale);
   await withDatabases(access, [0], (redis) => run(redis, collectionCommands('large', largeSize)));
-  const cache = access.connect(access.server.url, { token: access.token, serializer: 'msgpack' });
+  const cache = clientOf(access);
   try {
     await cache.set('native object', { name: 'Ada', born: new Date(0), scores: [1, 2.5] });
     await cache.set('native tagged', 'kept', { tags: ['kept'] });
@@ -198,7 +201,7 @@ async function describeDatabase(redis: Redis, database: number, into: Contents):
 export async function readContents(access: Access, hasVersions = true): Promise<Contents> {
   const contents: Contents = {};
   await withDatabases(access, DATABASES, (redis, it) => describeDatabase(redis, it, contents));
-  const cache = access.connect(access.server.url, { token: access.token, serializer: 'msgpack' });
+  const cache = clientOf(access);
   try {
     for (const key of ['native object', 'native tagged', 'native invalidated'])
       contents[key] = JSON.stringify((await cache.get(key)) ?? null);
