@@ -1,7 +1,9 @@
 import { existsSync, readdirSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 import { defineConfig } from 'vitest/config';
+import { plainExports } from './test/support/plainExports.js';
 import { bySet, hasFile, NIGHTLY_TITLE, testSet } from './test/support/sets.js';
+import { wallLimit } from './test/support/wallLimit.js';
 
 // A test's name says which sets run it: see docs/internals/testing.md. The two projects only say
 // whether a file shares its process.
@@ -52,8 +54,12 @@ function project(name: string, timeoutMs: number, include: string[]) {
   if (process.env.RESULTS !== undefined) setupFiles.push('test/support/cpuTime.ts');
   // A poll gives up before its test does, so that the failure shows the last value.
   // Most polls are requests to a node, which cost both processes milliseconds.
-  const poll = { timeout: Math.min(timeoutMs / 2, 120_000), interval: isolate ? 100 : 50 };
+  const poll = {
+    timeout: Math.min(timeoutMs / 2, wallLimit(120_000)),
+    interval: isolate ? 100 : 50,
+  };
   return {
+    plugins: [plainExports],
     test: {
       name,
       include,
@@ -69,9 +75,9 @@ function project(name: string, timeoutMs: number, include: string[]) {
 
 const files = testFilesIn('test').filter((path) => hasFile(testSet ?? 'nightly', path));
 
-/** The simulator runs at the lowest priority in CI, and nightly tests do many times the work. */
+/** Nightly tests do many times the work. */
 const minutes = (count: number): number =>
-  60_000 * (testSet === 'quick' ? 3 : count) * bySet({ ci: 1, nightly: 4 });
+  wallLimit(60_000) * (testSet === 'quick' ? 3 : count) * bySet({ ci: 1, nightly: 4 });
 
 export default defineConfig({
   test: {

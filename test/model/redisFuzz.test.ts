@@ -3,6 +3,7 @@ import { runInNewContext } from 'node:vm';
 import { expect, test } from 'vitest';
 import { replayLine, seed } from '../support/seed.js';
 import { bySet } from '../support/sets.js';
+import { wallLimit } from '../support/wallLimit.js';
 import { Round, STORES, Totals } from './support/redisFuzz/round.js';
 
 const FILE = 'test/model/redisFuzz.test.ts';
@@ -12,7 +13,7 @@ const ROUNDS_MIN = STORES.length * bySet({ quick: 1, nightly: 30 });
 /** Replays need the same number in every tier. */
 const STEPS = 500;
 /** A round takes about a second. */
-const HANG_MS = 120_000;
+const HANG_MS = wallLimit(120_000);
 
 function play(roundSeed: number, totals: Totals): void {
   const round = new Round(roundSeed, totals);
@@ -36,7 +37,7 @@ test.each([
 });
 
 test('hostile Redis commands and stored values do no harm', {
-  timeout: CAMPAIGN_MS + 1_200_000,
+  timeout: CAMPAIGN_MS + wallLimit(1_200_000),
 }, async () => {
   const totals = new Totals();
   const endMs = performance.now() + CAMPAIGN_MS;

@@ -37,7 +37,7 @@ async function run(cluster: ScriptedCluster, id: string, command: Command): Prom
     for (let ms = 0; outcome === undefined && ms < 20; ms++) cluster.world.run(1);
     return outcome;
   };
-  await expect.poll(step, { timeout: 30_000, interval: 5 }).toBeDefined();
+  await expect.poll(step, { interval: 5 }).toBeDefined();
   expect(outcome).toMatch(/^0 (?!-|:0)/);
 }
 

@@ -72,7 +72,7 @@ export class CallFixture extends PipelineHarness {
   ): Promise<CallFixture> {
     const fixture = new CallFixture(2, undefined, undefined, log, reader, quotas);
     fixture.run(call('exists none'));
-    await expect.poll(() => fixture.run(), { timeout: 30_000, interval: 5 }).toEqual([':0']);
+    await expect.poll(() => fixture.run(), { interval: 5 }).toEqual([':0']);
     return fixture;
   }
 

@@ -13,7 +13,7 @@ fc.configureGlobal({ seed });
 /** How many times longer than usual to try: `EFFORT` from the environment, or 1. */
 export const effort = Number(process.env.EFFORT ?? 1);
 
-/** Time limit for the runs and for shrinking, so that a counterexample is still reported. */
+/** Shrinking ends after this long, so that a counterexample is still reported. */
 const SHRINKING_MS = 60_000 * effort;
 
 /** Maximum number of times that a property's runs are repeated. */
@@ -22,6 +22,15 @@ export const DRAWS_MAX = 10;
 /** The command that reproduces this run. */
 export function replayLine(file: string): string {
   return `replay with: SEED=${seed} ${SET_VARIABLE} npx vitest run ${file}`;
+}
+
+/** Only shrinking has a time limit, so a slow machine cannot fail a property that holds. */
+function shrink<T>(property: fc.IProperty<T>, failure: fc.RunDetails<T>): fc.RunDetails<T> {
+  const path = failure.counterexamplePath;
+  if (path === null) return failure;
+  const replay = { seed: failure.seed, path, numRuns: 1, interruptAfterTimeLimit: SHRINKING_MS };
+  const shrunk = fc.check(property, replay);
+  return shrunk.counterexample === null ? failure : shrunk;
 }
 
 /**
@@ -37,13 +46,10 @@ export function checkProperty<T>(
   isEnough: () => boolean = () => true,
 ): void {
   for (let draw = 0; draw < DRAWS_MAX; draw++) {
-    const result = fc.check(property, {
-      seed: seed + draw,
-      numRuns: Math.ceil(runs * effort * bySet({ quick: 0.5, nightly: 1 })),
-      interruptAfterTimeLimit: SHRINKING_MS,
-      markInterruptAsFailure: true,
-    });
-    if (result.failed) {
+    const numRuns = Math.ceil(runs * effort * bySet({ quick: 0.5, nightly: 1 }));
+    const found = fc.check(property, { seed: seed + draw, numRuns, endOnFailure: true });
+    if (found.failed) {
+      const result = shrink(property, found);
       const why = result.errorInstance instanceof Error ? result.errorInstance.message : '';
       throw new Error(`${why}\n${replayLine(file)}\n${fc.defaultReportMessage(result)}`);
     }

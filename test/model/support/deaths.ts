@@ -7,6 +7,7 @@ import { DONE, type Lane, WAIT } from '../../../src/store/lane.js';
 import type { Store, StoreOptions } from '../../../src/store/store.js';
 import { shrinkStep } from '../../../src/store/sweeper.js';
 import { ALL_PERMISSIONS, MIB, Rig } from '../../support/rig.js';
+import { wallLimit } from '../../support/wallLimit.js';
 import { decodeResponses, encodeFrame, OP, type Request, STATUS } from '../../support/wire.js';
 import { LastChanges } from './replay.js';
 import {
@@ -32,7 +33,7 @@ const THREADS = 3;
  * Maximum extra stall of the surviving threads after a kill, in milliseconds. It is relative to the
  * stall without a kill, because a busy machine delays both.
  */
-const PAUSE_MS_MAX = 1000;
+const PAUSE_MS_MAX = wallLimit(1000);
 
 /** Segments that may be unusable at the end: partly filled ones and the cleaner's free reserve. */
 const SEGMENTS_LOST_MAX = 6;
