@@ -8,13 +8,15 @@
  *
  * - an owner joined after it left; or
  * - a rolling replacement is in progress, in which each successor joins first: an owner has
- *   recently joined and another was removed, and more owners have joined than were removed.
+ *   recently joined and an older one was removed, and more owners have joined than were removed.
+ *
+ * An owner that is removed soon after it has joined only undoes its own join, and replaces no member.
  *
  * Every member applies this rule, not only the controller: gossip does not tell a new node about
  * members that left before it came.
  */
 import type { Change } from '../../topology/change.js';
-import { copiesOf, ownersIn, type Topology } from '../../topology/topology.js';
+import { copiesOf, idsOf, type Layout, ownersIn, type Topology } from '../../topology/topology.js';
 import { type LivenessMap, mustStay } from './reconcile.js';
 
 /** Whether every partition has an owner that is up, from which the successor can stream. */
@@ -23,12 +25,19 @@ function hasLiveSources({ target, previous = target }: Topology, liveness: Liven
   return down.length < copiesOf(previous);
 }
 
+interface Join {
+  readonly id: string;
+  readonly atMs: number;
+}
+
+const ownerIdsOf = (layout: Layout): string[] => idsOf(ownersIn(layout));
+
 /** Pairs the owners that join with those that leave. Times are on the monotonic clock. */
 export class Successors {
   readonly #windowMs: number;
   #topology: Topology | undefined;
-  /** When the owners joined that no removal has been paired with, oldest first. */
-  #joinedMs: number[] = [];
+  /** The joins that no removal has been paired with, oldest first. */
+  #joins: Join[] = [];
   /** When a removal was last paired with a join. */
   #pairedMs = Number.NEGATIVE_INFINITY;
 
@@ -42,23 +51,28 @@ export class Successors {
     const before = this.#topology;
     this.#topology = topology;
     const isSameCluster = before?.cluster === topology.cluster;
-    this.#joinedMs = isSameCluster ? this.#recentJoins(nowMs) : [];
+    const joins = isSameCluster ? this.#recentJoins(nowMs) : [];
     // A new node's first topology shows its own join only as a migration.
     const { target, previous = target } = topology;
-    const from = isSameCluster ? before.target : previous;
-    const growth = ownersIn(target).length - ownersIn(from).length;
-    for (let n = 0; n < growth; n++) this.#joinedMs.push(nowMs);
-    if (growth < 0 && this.#joinedMs.splice(growth).length > 0) this.#pairedMs = nowMs;
+    const from = ownerIdsOf(isSameCluster ? before.target : previous);
+    const to = ownerIdsOf(target);
+    const removed = from.filter((id) => !to.includes(id) && !joins.some((it) => it.id === id));
+    const added = to.filter((id) => !from.includes(id));
+    this.#joins = joins.filter(({ id }) => to.includes(id));
+    // A standby that takes a member's place in one change is no successor to another.
+    for (const id of added.slice(removed.length)) this.#joins.push({ id, atMs: nowMs });
+    const growth = added.length - removed.length;
+    if (growth < 0 && this.#joins.splice(growth).length > 0) this.#pairedMs = nowMs;
   }
 
-  #recentJoins(nowMs: number): number[] {
-    return this.#joinedMs.filter((joinedMs) => nowMs - joinedMs < this.#windowMs);
+  #recentJoins(nowMs: number): Join[] {
+    return this.#joins.filter(({ atMs }) => nowMs - atMs < this.#windowMs);
   }
 
   /** The removal to propose now, if any. There is at most one, because it uses up a successor. */
   removals(liveness: LivenessMap, nowMs: number): Change[] {
     const topology = this.#topology;
-    const joinedMs = this.#recentJoins(nowMs).at(-1);
+    const joinedMs = this.#recentJoins(nowMs).at(-1)?.atMs;
     if (topology === undefined || joinedMs === undefined) return [];
     const owners = ownersIn(topology.target);
     const isRolling =

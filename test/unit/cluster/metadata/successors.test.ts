@@ -9,7 +9,7 @@ const WINDOW_MS = 600_000;
 
 /**
  * Plays events a second apart and returns the ids that were removed. `+x`: x joins; `-x`: it
- * leaves in order; `!x`: it dies; `wait`: the window passes.
+ * leaves in order; `!x`: it dies; `~x`: it is decommissioned; `wait`: the window passes.
  */
 function removedAfter(
   ids: string,
@@ -37,6 +37,7 @@ function removedAfter(
     const state = kind === '+' ? 'alive' : kind === '-' ? 'left' : 'dead';
     if (event !== 'wait') liveness.set(id, { state, sinceMs: nowMs });
     if (kind === '+') apply({ kind: 'admit', member: member(id) });
+    if (kind === '~') apply({ kind: 'remove', id });
     for (const change of successors.removals(liveness, nowMs)) {
       if (change.kind === 'remove') removed += change.id;
       apply(change);
@@ -48,6 +49,9 @@ function removedAfter(
 test.each([
   ['a restart', 'abcde', '-a', ''],
   ['a restart after a scale-out', 'abc', '+d +e -a', ''],
+  ['a restart after a node has come, gone and come again', 'abc', '+d ~d +d -a', ''],
+  ['a restart after a node has come and gone, and another has come', 'abc', '+d ~d +e -a', ''],
+  ['a restart after a scale-out and a scale-in', 'abc', '+d +e ~d -a', ''],
   ['a replacement', 'abc', '-a +d', 'a'],
   ['a restart after a replacement', 'abcde', '-a +f -b', 'a'],
   ['a join while a member is dead', 'abc', '!a +d', ''],
