@@ -35,7 +35,7 @@ export { copyVectors } from "./base/bytes";
 export * from "./base/permissions";
 export { POLICY_TINYLFU } from "./base/policyKind";
 export { rejectWrites } from "./base/readOnly";
-export { setReadOnlyDatabases } from "./base/readOnly";
+export { setFollowingDatabases, setReadOnlyDatabases } from "./base/readOnly";
 export { expectLocations } from "./memory/stub";
 export { setMasterLease } from "./memory/masterLease";
 export { TOMBSTONE_GRACE_MS } from "./memory/itemStatus";

@@ -268,8 +268,9 @@ export const H_ALWAYS_DURABLE: u32 = 2824;
 export const H_QUOTA_SLACK: u32 = 2828;
 /** A mask, a u32: see `incompleteDatabases.ts`. */
 export const H_INCOMPLETE_DATABASES: u32 = 2868;
-/** Written by the host, a u32: see `readOnly.ts`. */
+/** Written by the host, a u16 each: see `readOnly.ts`. */
 export const H_READ_ONLY_DATABASES: u32 = 2872;
+export const H_FOLLOWING_DATABASES: u32 = 2874;
 /** One u64 per database: see `evictionWatermark.ts`. */
 export const H_DATABASE_WATERMARKS: u32 = 2880;
 /**

@@ -19,7 +19,7 @@ export const PERMISSIONS_CLIENT: u32 = PERMISSIONS_ALL & ~(1 << COMMAND_MERGE);
 export const PERMISSION_PEER: u32 = 1 << 9;
 /** Marks a replication stream, whose writes may arrive hours late. */
 export const PERMISSION_STREAM: u32 = 1 << 10;
-/** Marks the other links of a remote cluster, which bring copies of its hot keys. */
+/** Marks the links of a remote cluster. Those that are no stream bring copies of its hot keys. */
 export const PERMISSION_REMOTE: u32 = 1 << 11;
 export const PERMISSIONS_PEER: u32 = PERMISSIONS_ALL | PERMISSION_PEER;
 

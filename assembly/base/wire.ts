@@ -165,6 +165,7 @@ export const STATUS_NOT_BOOTSTRAPPED: u32 = 39;
 export const STATUS_NOT_MASTER: u32 = 40;
 export const STATUS_NO_MASTER: u32 = 41;
 export const STATUS_NOT_PERSISTENT: u32 = 42;
+export const STATUS_READ_ONLY: u32 = 43;
 
 /** The close code for a frame that cannot be split into requests. */
 export const CLOSE_MALFORMED: u32 = 4400;

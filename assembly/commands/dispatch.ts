@@ -7,9 +7,12 @@ import { CLEAR_TARGETS, databaseOf } from "../base/database";
 import { tierMinBytes } from "../base/layout";
 import {
   COMMAND_CLEAR, COMMAND_DELETE, COMMAND_GET, COMMAND_INCR, COMMAND_MERGE, COMMAND_NONE,
-  COMMAND_PING, COMMAND_SCAN, COMMAND_SET, COMMAND_TOUCH, PERMISSION_PEER, authorize,
+  COMMAND_PING, COMMAND_SCAN, COMMAND_SET, COMMAND_TOUCH, PERMISSION_PEER, PERMISSION_REMOTE,
+  authorize,
 } from "../base/permissions";
-import { isReadOnlyDatabase, readOnlyDatabases, readOnlyStatus } from "../base/readOnly";
+import {
+  followingDatabases, isFollowing, isReadOnlyDatabase, readOnlyDatabases, readOnlyStatus,
+} from "../base/readOnly";
 import {
   ENCODING_GZIP, FLAG_BASE, FLAG_CURSOR, FLAG_DELTA, FLAG_DIGEST, FLAG_EDIT_RECORD, FLAG_EVICT,
   FLAG_EXPIRY, FLAG_FINGERPRINT, FLAG_IF_ABSENT, FLAG_IF_PRESENT, FLAG_INITIAL, FLAG_INSPECT,
@@ -18,8 +21,8 @@ import {
   FLAG_WITH_LEASES, FLAG_WITH_META, FLAG_WITH_RANK, OP_CLEAR, OP_DELETE, OP_DROP_STUB, OP_FILL,
   OP_GET, OP_HELLO, OP_INCR, OP_LEASE, OP_LOCATE, OP_MERGE, OP_PING, OP_PROMOTE, OP_PURGE, OP_SCAN,
   OP_SET, OP_TOUCH, PART_HEADER_BYTES, SCAN_LIMIT_MAX, STATUS_BAD_NAMESPACE, STATUS_BAD_REQUEST,
-  STATUS_FORBIDDEN, STATUS_NO_MASTER, STATUS_OK, STATUS_TIMEOUT, STATUS_UNAVAILABLE,
-  STATUS_UNSUPPORTED, TYPE_SIBLINGS, TYPE_TAGGED,
+  STATUS_FORBIDDEN, STATUS_NO_MASTER, STATUS_OK, STATUS_READ_ONLY, STATUS_TIMEOUT,
+  STATUS_UNAVAILABLE, STATUS_UNSUPPORTED, TYPE_SIBLINGS, TYPE_TAGGED,
 } from "../base/wire";
 import { hasExpiryHorizon, setSeesRetained } from "../memory/expiryHorizon";
 import { isSampled, sampleWrite } from "../memory/keySample";
@@ -248,7 +251,17 @@ function validate(op: u32, permissions: u32, arrivalMs: u32): u32 {
     return STATUS_NO_MASTER;
   }
   if (readOnlyDatabases() != 0 && isNewWriteToReadOnly(op, permissions)) return STATUS_UNAVAILABLE;
-  return STATUS_OK;
+  return (followingDatabases() | (permissions & PERMISSION_REMOTE)) != 0
+    ? checkRegion(op, permissions) : STATUS_OK;
+}
+
+/** Only one region writes a durable database: this one, or the one that the database follows. */
+function checkRegion(op: u32, permissions: u32): u32 {
+  if (!isWrite(op) || op == OP_CLEAR || op == OP_PURGE || isApplyingBatch) return STATUS_OK;
+  const database = databaseOf(keyAt, keyLength);
+  if (isFollowing(database)) return op == OP_MERGE ? STATUS_OK : STATUS_READ_ONLY;
+  const isRemote = (permissions & PERMISSION_REMOTE) != 0;
+  return isRemote && isDurable(database) ? STATUS_FORBIDDEN : STATUS_OK;
 }
 
 /**

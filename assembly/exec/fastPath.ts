@@ -14,10 +14,11 @@
  */
 import { copyBytes, difference } from "../base/bytes";
 import { COUNTER_GET_MISS, COUNTER_GET_OK, COUNTER_SET_OK, count } from "../base/counters";
+import { databaseOf } from "../base/database";
 import { FRAME_ARRIVAL, FRAME_PERMISSIONS } from "../base/frame";
 import { itemsMax, valueBytesMax } from "../base/layout";
 import { COMMAND_GET, COMMAND_SET, authorize } from "../base/permissions";
-import { readOnlyDatabases, readOnlyStatus } from "../base/readOnly";
+import { followingDatabases, isFollowing, readOnlyDatabases, readOnlyStatus } from "../base/readOnly";
 import {
   FLAG_TTL, FLAG_WITH_META, OP_GET, OP_SET, REQUEST_HEADER_BYTES, RESPONSE_HAS_VALUE,
   STATUS_NOT_FOUND, STATUS_OK,
@@ -136,6 +137,7 @@ export function runFastSets(slot: u32, end: u32): u32 {
     const keyLength = u32(load<u16>(slot, SLOT_KEY_LENGTH));
     const length = at + requestSize(at) - keyAt - keyLength;
     if (length > u32(lengthMax)) break;
+    if (followingDatabases() != 0 && isFollowing(databaseOf(keyAt, keyLength))) break;
     // A quota charges more than the length of these.
     if (isLargeCollection(kindAt(at), length) || mayExceedQuota(keyAt, keyLength, length)) break;
     let expiryMs: u64 = 0;

@@ -14,9 +14,10 @@ import {
   FEED_LOG, FEED_PEERS, H_ALWAYS_DURABLE, H_FEED_CONSUMERS, packedBytesMax, pageBytes, pageShift,
   storedBytesMax, valueBytesMax,
 } from "../base/layout";
-import { readOnlyStatus } from "../base/readOnly";
+import { isFollowing, readOnlyStatus } from "../base/readOnly";
 import {
-  ENCODING_RAW, STATUS_OK, TYPE_EXPIRING_HASH, TYPE_SIBLINGS, TYPE_STREAM, TYPE_TAGGED,
+  ENCODING_RAW, STATUS_OK, STATUS_READ_ONLY, TYPE_EXPIRING_HASH, TYPE_SIBLINGS, TYPE_STREAM,
+  TYPE_TAGGED,
 } from "../base/wire";
 import { spent } from "../base/workBudget";
 import { firstDeadline, hasOnlyExpiredFields } from "../memory/deadlines";
@@ -472,6 +473,7 @@ function beginWriting(): void {
   hasMissed = false;
   checkAccess(WRITE);
   if (readOnlyStatus != STATUS_OK) refuseWithStatus(readOnlyStatus);
+  if (isFollowing(database())) refuseWithStatus(STATUS_READ_ONLY);
 }
 
 /** Lets the next write of the open key exceed a full quota a little. */

@@ -4,7 +4,7 @@
  */
 
 import type { ConsistencyLevel } from '../base/consistencyLevel.js';
-import { DATABASE_RULE, maskOf } from '../base/databases.js';
+import { DATABASE_RULE, isInMask, maskOf } from '../base/databases.js';
 import type { Runtime } from '../base/runtime.js';
 import { sleep } from '../base/timers.js';
 import type { ClusterNode } from '../cluster/clusterNode.js';
@@ -37,6 +37,7 @@ import { type Change, ChangeError, validateChange } from '../topology/change.js'
 import type { Placement } from '../topology/placement.js';
 import {
   copiesOf,
+  durableDatabasesOf,
   MAX_MASTER_LEASE_MS,
   MAX_REPLICAS,
   MAX_SPLIT_BYTES,
@@ -52,6 +53,7 @@ import { type ChangeResult, parseRequest } from './operations.js';
 import { statusRpcOf } from './peerMethods.js';
 import { fetchNodeStats } from './peerStats.js';
 import {
+  FollowRequest,
   MasterLeaseRequest,
   NodeChangeRequest,
   RebalanceRequest,
@@ -383,6 +385,26 @@ export class ClusterAdmin {
     const expected = `expected {"lease_ms": <${MIN_MASTER_LEASE_MS} to ${MAX_MASTER_LEASE_MS}>}`;
     const { lease_ms: ms } = parseRequest(MasterLeaseRequest, body, expected);
     return this.#submit({ kind: 'setLease', ms });
+  }
+
+  /** Makes durable databases copies of a remote cluster's. */
+  follow(body: unknown): Promise<ChangeResult> {
+    const expected = `expected {"remote": "<name>", "databases": [<${DATABASE_RULE}>, …]}`;
+    const { remote: name, databases } = parseRequest(FollowRequest, body, expected);
+    const { remotes = [] } = this.#deps.settings.current.config.cluster;
+    if (!remotes.some((it) => it.name === name))
+      throw new ChangeError('the setting "remote" lists no cluster of that name');
+    const durable = durableDatabasesOf(this.#topologyAsMember);
+    const cached = databases.find((it) => !isInMask(durable, it));
+    if (cached !== undefined)
+      throw new ChangeError(`database ${cached} is not durable here: give it a noeviction quota`);
+    return this.#submit({ kind: 'follow', name, databases: maskOf(databases) });
+  }
+
+  promote(body: unknown): Promise<ChangeResult> {
+    const expected = `expected {"databases": [<${DATABASE_RULE}>, …]}`;
+    const { databases } = parseRequest(UnshardRequest, body, expected);
+    return this.#submit({ kind: 'follow', databases: maskOf(databases) });
   }
 
   unshard(body: unknown): Promise<ChangeResult> {

@@ -59,6 +59,8 @@ interface ClusterChanges {
   setReplicas: { args: z.input<typeof requests.ReplicasRequest>; result: ChangeResult };
   shard: { args: z.input<typeof requests.UnshardRequest>; result: ChangeResult };
   setLease: { args: z.input<typeof requests.MasterLeaseRequest>; result: ChangeResult };
+  follow: { args: z.input<typeof requests.FollowRequest>; result: ChangeResult };
+  promote: { args: z.input<typeof requests.UnshardRequest>; result: ChangeResult };
   unshard: { args: z.input<typeof requests.UnshardRequest>; result: ChangeResult };
   resetShard: { args: z.input<typeof requests.ResetShardRequest>; result: ChangeResult };
   splitRange: { args: z.input<typeof requests.SplitRequest>; result: ChangeResult };

@@ -88,6 +88,8 @@ export const UnshardRequest = z.strictObject({
     .describe('One that is already as requested stays unchanged.'),
 });
 
+export const FollowRequest = UnshardRequest.extend({ remote: z.string() });
+
 const shard = z.int().min(0);
 
 export const ResetShardRequest = z.strictObject({

@@ -471,7 +471,7 @@ export function statusDocument(all: StatusSources): StatusDocument {
       ...(topology?.lease !== undefined && { lease_ms: topology.lease.ms }),
     },
     shards: sources.shards?.map(statusShardOf) ?? [],
-    ...(reports.length > 0 && { remotes: statusRemotesOf(reports) }),
+    ...(reports.length > 0 && { remotes: statusRemotesOf(reports, topology) }),
     health: { ...healthOf(sources, availability), ...(warnings.length > 0 && { warnings }) },
   };
 }

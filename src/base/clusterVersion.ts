@@ -30,6 +30,8 @@ export const FEATURES = {
   agreedLease: 4,
   /** A forwarded GET returns the value of an entry with tags, which a near cache must not get. */
   forwardedTaggedReads: 4,
+  /** The topology names the remote clusters that durable databases follow. */
+  followedRemotes: 4,
 } as const satisfies Record<string, number>;
 
 /**

@@ -10,6 +10,7 @@
 import { ALL_DATABASES } from '../base/databases.js';
 import type { SendRequest } from '../pipeline/scan.js';
 import type { SharedState } from '../pipeline/sharedState.js';
+import { followingOf } from '../topology/topology.js';
 import type { ClusterView } from '../topology/view.js';
 import { DataPlane, type DataPlaneDeps, type ReplicationFiles } from './dataPlane.js';
 import { Failover } from './masters/failover.js';
@@ -159,7 +160,10 @@ export function buildCluster(network: Network, options: ClusterOptions): Cluster
   });
   const clusterClear = new ClusterClear(context);
   const controller: Controller = createController(context, links, clusterClear, {
-    beforeTopology: (topology) => services.resharding.beforeTopology(topology),
+    beforeTopology: (topology) => {
+      context.store.setFollowingDatabases(followingOf(topology));
+      services.resharding.beforeTopology(topology);
+    },
     hasLostState: (id) => masters.handover.hasLostState(id),
     onEmptyState: () => data.repairs.recoveryGate.beginRecovery(),
     onUnconfirmed: (mayBeInOtherCluster, mayRejoin) => {
@@ -229,6 +233,7 @@ function createController(
     isNameDisputed: watchNameConflicts({ ...context, onFatal: context.onFailure }),
     durableDatabases: () => store.durableDatabases,
     joinCheck: new StoreJoinCheck({ ...context, clusterClear, hasRemotes }),
+    hasRemotes,
     isReadOnly,
     unreachable: () => unreachableMembers(view, links.collected(), links.hasAllReports, canServe),
     savedShards: context.strong?.savedShards,

@@ -195,6 +195,8 @@ export class AdminService {
     setReplicas: (request) => this.#clusterAdmin.setReplicas(request),
     shard: (request) => this.#clusterAdmin.shard(request),
     setLease: (request) => this.#clusterAdmin.setLease(request),
+    follow: (request) => this.#clusterAdmin.follow(request),
+    promote: (request) => this.#clusterAdmin.promote(request),
     unshard: (request) => this.#clusterAdmin.unshard(request),
     splitRange: (request) => this.#clusterAdmin.splitRange(request),
     getMetrics: async ({ scope }) => {

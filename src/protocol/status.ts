@@ -115,6 +115,12 @@ const TABLE = {
     'the node has nowhere to keep strong keys, or a lock with a ttl above 15 s: set --data-dir ' +
       'or --state-dir, or for strong keys --keep-state false',
   ],
+  READ_ONLY: [
+    43,
+    409,
+    'FAILED_PRECONDITION',
+    'the database follows another region: write there, or run "orlop cluster promote"',
+  ],
 } satisfies Record<string, [code: number, http: number, grpc: string, message: string]>;
 
 /** The stable name of a status, such as `NOT_FOUND`. */

@@ -25,8 +25,10 @@ export const CLIENT: Principal = { kind: 'client', permissions: ALL_COMMANDS & ~
 /** A backup or a restore, which may read and write the versions and authors of items. */
 export const BACKUP: Principal = { kind: 'client', permissions: ALL_COMMANDS };
 export const PEER: Principal = { kind: 'peer', permissions: ALL_COMMANDS | FROM_REPLICA };
-/** The replication stream of a peer or of a remote cluster's node, whose writes may be late. */
+/** The replication stream of a peer, whose writes may be late. */
 export const STREAM: Principal = { ...PEER, permissions: PEER.permissions | FROM_STREAM };
+/** That of a remote cluster's node. */
+const REMOTE_STREAM: Principal = { ...PEER, permissions: STREAM.permissions | FROM_REMOTE };
 /** Any other link of a remote cluster's node. */
 export const REMOTE: Principal = { ...PEER, permissions: PEER.permissions | FROM_REMOTE };
 /** This node acting as one of a key's replicas, in quorum reads, repair and cleanup. */
@@ -40,6 +42,9 @@ export const TIER: Principal = { kind: 'node', permissions: ALL_COMMANDS };
 export const STREAM_SUFFIX = ' stream';
 
 export function principalOfPeer(clientName: string): Principal {
-  if (clientName.endsWith(STREAM_SUFFIX)) return STREAM;
-  return clientName.startsWith('peer of ') ? REMOTE : PEER;
+  const isStream = clientName.endsWith(STREAM_SUFFIX);
+  if (clientName.startsWith('peer of ')) return isStream ? REMOTE_STREAM : REMOTE;
+  return isStream ? STREAM : PEER;
 }
+
+export const isRemote = ({ permissions }: Principal): boolean => (permissions & FROM_REMOTE) !== 0;

@@ -374,6 +374,10 @@ export class Arena {
     this.#core.functions.setReadOnlyDatabases(mask);
   }
 
+  setFollowingDatabases(mask: number): void {
+    this.#core.functions.setFollowingDatabases(mask);
+  }
+
   /** See `Store.setLease`. */
   setLease(untilMs: number, databases: number): void {
     this.#core.functions.setMasterLease(untilMs, databases);

@@ -117,6 +117,7 @@ export interface CoreFunctions {
   slotOf(at: number, length: number): number;
   setFeedConsumers(on: number): void;
   setReadOnlyDatabases(mask: number): void;
+  setFollowingDatabases(mask: number): void;
   setMasterLease(untilMs: number, databases: number): void;
   withhold(writtenMs: number, databases: number, endMs: number): void;
   rejectWrites(status: number): void;

@@ -383,6 +383,11 @@ export class Store {
     for (const arena of this.arenas) arena.setReadOnlyDatabases(mask);
   }
 
+  /** These databases copy a remote cluster's, and refuse all other writes with READ_ONLY. */
+  setFollowingDatabases(mask: number): void {
+    for (const arena of this.arenas) arena.setFollowingDatabases(mask);
+  }
+
   /** The index of the arena that holds `key`. */
   arenaOf(key: Uint8Array): number {
     return arenaOfSlot(slotOf(key), this.arenas.length);

@@ -11,6 +11,7 @@ import { hasPrimaries } from './roles.js';
 import {
   compareKeys,
   copiesOf,
+  followingOf,
   type Layout,
   leaseOf,
   type Member,
@@ -61,6 +62,8 @@ export type Change =
   /** Invalid unless all members support the version, whether they are up or not. */
   | { readonly kind: 'raiseVersion'; readonly clusterVersion: number }
   | { readonly kind: 'setLease'; readonly ms: number }
+  /** Makes a mask of databases follow the remote cluster `name` or, without one, take writes. */
+  | { readonly kind: 'follow'; readonly databases: number; readonly name?: string }
   /**
    * Ends topology `version`, and so voids the changes that are conditional on it. Two members
    * without a casting vote get one.
@@ -268,6 +271,19 @@ function setLease(before: Topology, ms: number): Topology {
   return requireValid({ ...successorOf(before), lease: { ms, longestMs } });
 }
 
+function follow(before: Topology, databases: number, name?: string): Topology {
+  const current = followingOf(before, name) & databases;
+  if (current === (name === undefined ? 0 : databases)) return before;
+  if (!hasFeature(before, 'followedRemotes'))
+    throw new ChangeError('following a remote cluster needs "orlop cluster raise-version"');
+  const { followed: old = [], ...next } = successorOf(before);
+  const followed = old
+    .map((it) => ({ ...it, databases: it.databases & ~databases }))
+    .filter((it) => it.databases !== 0)
+    .concat(name === undefined ? [] : { name, databases });
+  return requireValid({ ...next, ...(followed.length > 0 && { followed }) });
+}
+
 /** Long DNS names can fill the encoding before the member limit, and a migration doubles it. */
 function requireRoomToMigrate(topology: Topology): void {
   if (tryDecode(() => encodeTopology({ ...topology, previous: topology.target }))) return;
@@ -377,6 +393,8 @@ export function applyChange(before: Topology, change: Change): Topology {
       return raiseVersion(before, change.clusterVersion);
     case 'setLease':
       return setLease(before, change.ms);
+    case 'follow':
+      return follow(before, change.databases, change.name);
     case 'advance':
       return change.version === version ? withFirstHolder(successorOf(before)) : before;
     case 'commit':

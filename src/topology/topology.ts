@@ -117,6 +117,23 @@ export interface Topology {
   readonly castingVote?: string;
   /** Absent until an operator has changed it. */
   readonly lease?: LeaseLength;
+  /** Absent if no database follows a remote cluster. A database follows at most one. */
+  readonly followed?: readonly FollowedRemote[];
+}
+
+/** A remote cluster whose durable databases this one copies, as a standby that takes no writes. */
+export interface FollowedRemote {
+  readonly name: string;
+  /** A mask. */
+  readonly databases: number;
+}
+
+/** The mask of the databases that follow the remote cluster `name`, or any. */
+export function followingOf(topology: Topology | undefined, name?: string): number {
+  let mask = 0;
+  for (const it of topology?.followed ?? [])
+    if ((name ?? it.name) === it.name) mask |= it.databases;
+  return mask;
 }
 
 /** The length of the masters' lease (`masterLease.ts`). */
@@ -303,6 +320,9 @@ export function validateTopology(topology: Topology): string | undefined {
   const { castingVote } = topology;
   if (castingVote !== undefined && (target.members.length !== 2 || !memberOf(target, castingVote)))
     return 'only one of two members can have the casting vote';
+  const isFollowable = (it: FollowedRemote): boolean =>
+    isName(it.name) && isIntegerIn(it.databases, 1, ALL_DATABASES);
+  if (topology.followed?.every(isFollowable) === false) return 'invalid followed remote cluster';
   const { ms, longestMs } = leaseOf(topology);
   if (!isIntegerIn(ms, MIN_MASTER_LEASE_MS, Math.min(longestMs, MAX_MASTER_LEASE_MS)))
     return `the lease must be ${MIN_MASTER_LEASE_MS} to ${MAX_MASTER_LEASE_MS} ms`;

@@ -37,7 +37,7 @@
  *
  * A cluster version above the first follows the shards, as a u16. Later versions may add fields
  * only after it, because clients and remote clusters of earlier releases read topologies too.
- * From version 4, these follow unless all are 0:
+ * From version 4, these follow unless all are 0 and the topology ends with them:
  *
  *    0              1       5               9
  *   +--------------+-------+---------------+
@@ -46,11 +46,13 @@
  *   +--------------+-------+---------------+
  *
  * The casting vote is 1 for the first member and 2 for the second. The leases are milliseconds.
+ * The followed remote clusters come last, each as its name and a u16 mask of databases.
  */
 import { FEATURES, SUPPORTED_VERSIONS } from '../base/clusterVersion.js';
 import { FieldReader, FieldWriter, FormatError } from '../base/fields.js';
 import { digestOf } from './murmur.js';
 import {
+  type FollowedRemote,
   type KeyRange,
   type Layout,
   MAX_MEMBERS,
@@ -170,17 +172,28 @@ function readLayout(reader: FieldReader): Layout {
   return { members, replicas, ranges, ...optional };
 }
 
-function writeVoteAndLease(writer: FieldWriter, { target, castingVote, lease }: Topology): void {
-  if (castingVote === undefined && lease === undefined) return;
+function writeVersion4(writer: FieldWriter, topology: Topology): void {
+  const { target, castingVote, lease, followed } = topology;
+  if ((castingVote ?? lease ?? followed) === undefined) return;
   writer.u8(1 + target.members.findIndex(({ id }) => id === castingVote));
   writer.u32(lease?.ms ?? 0);
   writer.u32(lease?.longestMs ?? 0);
+  for (const { name, databases } of followed ?? []) {
+    writer.text(name);
+    writer.u16(databases);
+  }
 }
 
-function readVoteAndLease(reader: FieldReader, { members }: Layout): Partial<Topology> {
+function readVersion4(reader: FieldReader, { members }: Layout): Partial<Topology> {
   const holder = oneOf([{ id: '' }, ...members], reader.u8(), 'casting vote');
   const lease = { ms: reader.u32(), longestMs: reader.u32() };
-  return { ...(holder.id !== '' && { castingVote: holder.id }), ...(lease.ms > 0 && { lease }) };
+  const followed: FollowedRemote[] = [];
+  while (reader.remaining > 0) followed.push({ name: reader.text(), databases: reader.u16() });
+  return {
+    ...(holder.id !== '' && { castingVote: holder.id }),
+    ...(lease.ms > 0 && { lease }),
+    ...(followed.length > 0 && { followed }),
+  };
 }
 
 /** Encodes a topology. Throws `FormatError` if it is invalid or too large. */
@@ -207,7 +220,7 @@ export function encodeTopology(topology: Topology): Uint8Array<ArrayBuffer> {
     writer.hex64(founder);
   }
   if (topology.clusterVersion !== undefined) writer.u16(topology.clusterVersion);
-  writeVoteAndLease(writer, topology);
+  writeVersion4(writer, topology);
   const bytes = writer.toBytes();
   if (bytes.length > MAX_TOPOLOGY_BYTES) {
     throw new FormatError(`topology of ${bytes.length} bytes exceeds ${MAX_TOPOLOGY_BYTES}`);
@@ -246,7 +259,7 @@ function readTopology(reader: FieldReader): Topology {
   // What follows in a version that this release does not know is of no use to it.
   const isKnown = clusterVersion <= SUPPORTED_VERSIONS.highest;
   const hasMore = isKnown && clusterVersion >= FEATURES.castingVote && reader.remaining > 0;
-  const more = hasMore && readVoteAndLease(reader, target);
+  const more = hasMore && readVersion4(reader, target);
   if (isKnown) reader.end();
   return { ...topology, ...more, strategy, partitioner, ...(lostCopies > 0 && { lostCopies }) };
 }

@@ -203,6 +203,8 @@ const ROUTE_NEEDS: Readonly<Record<string, string>> = {
   'POST /cache/cluster/raise-version': 'admin',
   'POST /cache/cluster/replicas': 'admin',
   'POST /cache/cluster/lease': 'admin',
+  'POST /cache/cluster/follow': 'admin',
+  'POST /cache/cluster/promote': 'admin',
   'POST /cache/cluster/unshard': 'admin',
   'POST /cache/cluster/shard': 'admin',
   'GET /cache/partitioning': 'monitor',

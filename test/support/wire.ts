@@ -58,6 +58,7 @@ export const STATUS = {
   NOT_MASTER: 40,
   NO_MASTER: 41,
   NOT_PERSISTENT: 42,
+  READ_ONLY: 43,
 } as const;
 
 export const FLAG = {

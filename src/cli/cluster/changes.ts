@@ -221,9 +221,29 @@ function defineSetLease(cluster: CliCommand): void {
     });
 }
 
+function defineFollowing(cluster: CliCommand): void {
+  subcommand(cluster, 'follow', "make durable databases copies of another region's")
+    .description(
+      'Makes this cluster a standby for durable databases of a remote cluster. They take no ' +
+        'writes here until they are promoted.',
+    )
+    .argument('<remote>', 'the name of the remote cluster, as in --remote')
+    .argument('<databases>', 'database numbers, separated by commas')
+    .handle((shell: ClientShell, remote: string, text: string) =>
+      post('/cache/cluster/follow', { remote, databases: parseDatabaseList(text) }, shell),
+    );
+  subcommand(cluster, 'promote', 'let databases that follow another region take writes')
+    .description('Stops following. Writes that have not arrived by then are refused for good.')
+    .argument('<databases>', 'database numbers, separated by commas, or all')
+    .handle((shell: ClientShell, text: string) =>
+      post('/cache/cluster/promote', { databases: parseDatabaseList(text) }, shell),
+    );
+}
+
 export function defineChanges(cluster: CliCommand): void {
   definePlacementChanges(cluster);
   defineSetLease(cluster);
+  defineFollowing(cluster);
   subcommand(cluster, 'replace', 'replace a dead node with a standby')
     .description('Gives the partitions and weight of a member to a standby member with weight 0.')
     .argument('<node>', 'the dead member')

@@ -81,7 +81,10 @@ function remotesText({ remotes = [] }: StatusDocument): string[] {
     `${remote.lag_seconds.toFixed(1)}s`,
   ]);
   const head = ['remote', 'state', 'connected', 'queued', 'lag'];
-  return rows.length === 0 ? [] : ['', formatTable([head, ...rows])];
+  const followed = remotes.flatMap(({ name, followed_databases: databases = [] }) =>
+    databases.map((database) => `database ${database} follows ${name}, and takes no writes here`),
+  );
+  return rows.length === 0 ? [] : ['', formatTable([head, ...rows]), ...followed];
 }
 
 function memoryText({ memory_usage: usedBytes, memory_limit: limitBytes }: StatusNode): string {

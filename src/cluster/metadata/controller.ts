@@ -67,6 +67,7 @@ export interface ControllerDeps
   readonly clientAddress?: string | undefined;
   /** The mask of this node's `noeviction` databases, which can change at any time. */
   readonly durableDatabases?: () => number;
+  readonly hasRemotes?: boolean;
   /** The cluster versions that this node supports. Default: those of this release. */
   readonly versions?: VersionRange | undefined;
   readonly bootstrap: Bootstrap;
@@ -555,8 +556,9 @@ export class Controller {
     const keys = ['host', 'port', 'gossipPort', 'clientAddress', 'zone'] as const;
     if (known === undefined) return;
     const isSame = keys.every((key) => known[key] === self[key]) && haveSameVersions(known, self);
-    // A cluster of one node needs no update for a change of its durable databases alone.
-    if (isSame && (known.durable === self.durable || target.members.length === 1)) return;
+    // Only peers and remote clusters read a member's durable databases from the topology.
+    const isUnread = target.members.length === 1 && !this.#deps.hasRemotes;
+    if (isSame && (known.durable === self.durable || isUnread)) return;
     const earlier = haveSameVersions(known, self) ? [] : this.#earlierPeers(topology);
     for (const peer of earlier) this.metadata.requireVersionOf(peer);
     if (earlier.length === 0) this.metadata.propose({ kind: 'admit', member: self });

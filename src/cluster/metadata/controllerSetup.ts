@@ -35,6 +35,7 @@ export interface ControllerSetupDeps
       ControllerDeps,
       | 'gossip'
       | 'durableDatabases'
+      | 'hasRemotes'
       | 'holdsStrongKeys'
       | 'isNameDisputed'
       | 'joinCheck'

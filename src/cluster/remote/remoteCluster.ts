@@ -4,10 +4,13 @@
  *
  *   fan-out ─▶ one `RemoteMember` per owner of the key ─▶ MERGE, which the owner does not pass on
  *   `Resync` ◀─ the keys that this node holds, from each remote member
+ *
+ * The last write wins, which would lose acknowledged edits of a durable database. So a database
+ * that is durable on either side moves only to a cluster whose topology says that it follows.
  */
 
 import { SUPPORTED_VERSIONS } from '../../base/clusterVersion.js';
-import { ALL_DATABASES } from '../../base/databases.js';
+import { ALL_DATABASES, databaseOf, isInMask } from '../../base/databases.js';
 import { parseHostPort } from '../../base/hosts.js';
 import { sumOf } from '../../base/sum.js';
 import { selectsNothing } from '../../pipeline/walk.js';
@@ -15,7 +18,14 @@ import type { RemoteState } from '../../protocol/remoteStates.js';
 import { STATUS } from '../../protocol/status.js';
 import type { FeedReader } from '../../store/feedReader.js';
 import type { Store } from '../../store/store.js';
-import { idsOf, type Member, membersOf, type Topology } from '../../topology/topology.js';
+import {
+  durableDatabasesOf,
+  followingOf,
+  idsOf,
+  type Member,
+  membersOf,
+  type Topology,
+} from '../../topology/topology.js';
 import { highestCommonVersion } from '../../topology/versions.js';
 import { ClusterView } from '../../topology/view.js';
 import { throttledWarning } from '../discovery/provider.js';
@@ -38,7 +48,10 @@ import { TopologyWatch, type TopologyWatchDeps } from './topologyWatch.js';
 
 export interface RemoteClusterDeps
   extends Omit<TopologyWatchDeps, 'onTopology'>,
-    Omit<ResyncDeps, 'forwarder' | 'lastContact' | 'connected' | 'doubtAbout' | 'onForgotten'>,
+    Omit<
+      ResyncDeps,
+      'forwarder' | 'lastContact' | 'connected' | 'doubtAbout' | 'onForgotten' | 'databases'
+    >,
     BacklogDeps,
     RemoteContactsDeps,
     Pick<RemoteMemberDeps, 'clocks'> {
@@ -47,7 +60,10 @@ export interface RemoteClusterDeps
   readonly progress: Pick<ReplicationProgress, 'clocks' | 'wakeups' | 'replicaState'>;
   readonly store: ResyncDeps['store'] &
     GapsDeps['store'] &
-    Pick<Store, 'highestEvictedVersion' | 'hasEvictedEarly' | 'distrustRemoteCopies'>;
+    Pick<
+      Store,
+      'durableDatabases' | 'highestEvictedVersion' | 'hasEvictedEarly' | 'distrustRemoteCopies'
+    >;
   /** The memory for queued writes, over all members. */
   readonly queueBytes: number;
 }
@@ -109,6 +125,9 @@ export class RemoteCluster {
   #rejectedWrites = 0;
   readonly #warnOfRejection: ReturnType<typeof throttledWarning>;
   #wasSeparated = false;
+  /** The masks of the databases that are durable on neither side, and of all that are sent. */
+  #cached = 0;
+  #sent = 0;
   #distrustedUntilMs = 0;
   /** The peers that may hold a backlog for the remote cluster, with their instance ids. */
   #writers: readonly string[] = [];
@@ -127,6 +146,7 @@ export class RemoteCluster {
     this.#backlog = new Backlog(deps, this.#gaps);
     const crashResyncMs = this.#gaps.hasCrashed ? CRASH_RESYNC_MS : Number.POSITIVE_INFINITY;
     this.#crashDeadlineMs = deps.clock.monotonicMs() + crashResyncMs;
+    this.#selectDatabases();
     this.#checkWriters();
     this.#checkPartitions();
     const forwarder = new Forwarder({ ...deps, self: () => `of ${deps.localName}` });
@@ -143,6 +163,7 @@ export class RemoteCluster {
       ...deps,
       forwarder,
       lastContact: this.#lastContact,
+      databases: () => this.#cached | followingOf(deps.view.topology, deps.name),
       doubtAbout: (id) => this.#doubtAbout(id),
       onForgotten: (id, revision) => this.#gaps.setForgotten(id, revision),
       connected: (id) => {
@@ -163,6 +184,16 @@ export class RemoteCluster {
       deps.view.onTopology(onLocalTopology),
       deps.view.onLiveness(() => this.#checkWriters()),
     ];
+  }
+
+  #selectDatabases(): void {
+    const { view, store, localName } = this.#deps;
+    const here = view.topology ? durableDatabasesOf(view.topology) : store.durableDatabases;
+    this.#cached = ALL_DATABASES & ~(here | durableDatabasesOf(this.topology));
+    const sent = this.#cached | followingOf(this.topology, localName);
+    // The members' own resyncs may have begun before this node has learned of the change.
+    if ((sent & ~this.#sent) !== 0) for (const it of this.#members.values()) it.requestResync();
+    this.#sent = sent;
   }
 
   /** A peer that is gone takes its backlog along. With a data directory, it may bring it back. */
@@ -201,7 +232,7 @@ export class RemoteCluster {
   }
 
   #doubtAbout(id: string): Doubt | undefined {
-    const { store, view, clock } = this.#deps;
+    const { store, clock } = this.#deps;
     const gap = this.#gaps.get(id);
     if (gap === undefined || gap.lostUntilMs === 0 || gap.forgotten === gap.revision)
       return undefined;
@@ -212,8 +243,7 @@ export class RemoteCluster {
     if (!mustWithhold && !store.hasEvictedEarly(clock.nowMs())) return undefined;
     const isShared = (key: Uint8Array): boolean =>
       this.#ownerIdsOf(key).every((owner) => this.#gaps.isLost(owner));
-    const databases = ALL_DATABASES & ~(this.#remoteView.durable | view.durable);
-    return { ...gap, databases, mustWithhold, isShared };
+    return { ...gap, databases: this.#cached, mustWithhold, isShared };
   }
 
   #ownerIdsOf(key: Uint8Array): string[] {
@@ -254,6 +284,7 @@ export class RemoteCluster {
 
   /** Opens and closes links to match the remote topology. */
   #syncMembers(): void {
+    this.#selectDatabases();
     const listed = this.#isIncompatible ? [] : membersOf(this.#remoteView.topology);
     const members = new Map(listed.map((member) => [member.id, withClientAddress(member)]));
     for (const [id, known] of [...this.#members]) {
@@ -311,7 +342,7 @@ export class RemoteCluster {
       onBacklogEnd: (id) => this.#onBacklogEnd(id),
       doubtAbout: (id) => this.#doubtAbout(id),
       onDoubt: (id) => this.#resync.startForgetting(id),
-      isDurable: (key) => this.#remoteView.isDurable(key),
+      isDurable: (key) => isInMask(durableDatabasesOf(this.topology), databaseOf(key)),
       onRejected: (status) => this.#onRejected(member.id, status),
     };
     return new RemoteMember(deps, member, this.#behindSinceMs);
@@ -329,6 +360,7 @@ export class RemoteCluster {
    * Queues the feed's current record, a local write, for its remote owners. `nowMs` is Unix time.
    */
   put(feed: FeedReader, nowMs: number): void {
+    if (!isInMask(this.#sent, databaseOf(feed.memory, feed.keyAt, feed.valueAt))) return;
     this.#distrustCopies(nowMs);
     if (this.#members.size === 0) {
       this.#behindSinceMs ??= this.#deps.clock.monotonicMs();

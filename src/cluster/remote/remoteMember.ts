@@ -231,6 +231,13 @@ export class RemoteMember extends MemberStream {
     this.#behindSinceMs = nowMs - this.lagMs(nowMs);
   }
 
+  /** Has the member fetch the writes that this node has not queued for it. */
+  requestResync(): void {
+    this.#needsResync = true;
+    this.#hasDiscarded = true;
+    this.#markBehind();
+  }
+
   protected requestRepair(callback: (isAcked: boolean) => void): void {
     this.loseBacklog();
     callback(true);

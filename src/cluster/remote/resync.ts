@@ -13,7 +13,7 @@
  * It copies no key that this node has evicted or cleared, and nothing while the clusters are
  * separated (`remoteContacts.ts`).
  */
-import { ALL_DATABASES, CLEAR_ALL, DATABASES, storedKey } from '../../base/databases.js';
+import { CLEAR_ALL, DATABASES, storedKey } from '../../base/databases.js';
 import { attempt, interrupt, pause, runTask, type Task } from '../../base/task.js';
 import type { TokenBucket } from '../../base/tokenBucket.js';
 import { versionTimeMs } from '../../base/versionTime.js';
@@ -46,6 +46,8 @@ export interface ResyncDeps extends Omit<NodeContext, 'progress'> {
   readonly forwarder: Forwarder;
   readonly bandwidth: TokenBucket;
   readonly lastContact: Pick<RemoteContacts, 'advance' | 'isSeparated'>;
+  /** The mask of the databases that this cluster takes from the remote one. */
+  readonly databases: () => number;
   /** Returns the remote member if its link is up. */
   readonly connected: (id: string) => Member | undefined;
   /** Undefined unless the member may lack writes that this node has evicted. */
@@ -323,10 +325,12 @@ export class Resync {
       target: { sendBatch: this.#deps.sendLocalBatch },
     };
     // The link may reconnect between two requests, to a member that has restarted.
+    const isSameRun = (): boolean => connected(member.id) !== undefined && source.run === pass.run;
+    const databases = this.#deps.databases();
     const shouldContinue = (): boolean =>
-      !this.#isStopped && connected(member.id) !== undefined && source.run === pass.run;
+      !this.#isStopped && isSameRun() && databases === this.#deps.databases();
     const task = transfer(deps, {
-      selection: { ...this.#heldKeys(), databases: ALL_DATABASES },
+      selection: { ...this.#heldKeys(), databases },
       cursor: pass.cursor,
       shouldContinue,
       onStep: (step) => {

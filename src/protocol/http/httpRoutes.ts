@@ -91,6 +91,8 @@ const ROWS = {
   raiseVersion: ['POST', '/cache/cluster/raise-version', 'raise_version', 'admin', 'route'],
   setReplicas: ['POST', '/cache/cluster/replicas', 'set_replicas', 'admin', 'route'],
   setLease: ['POST', '/cache/cluster/lease', 'set_lease', 'admin', 'route'],
+  follow: ['POST', '/cache/cluster/follow', 'follow', 'admin', 'route'],
+  promote: ['POST', '/cache/cluster/promote', 'promote', 'admin', 'route'],
   unshard: ['POST', '/cache/cluster/unshard', 'unshard', 'admin', 'route'],
   shard: ['POST', '/cache/cluster/shard', 'shard', 'admin', 'route'],
   getPartitioning: ['GET', '/cache/partitioning', 'partitioning', 'monitor', 'route'],

@@ -556,6 +556,7 @@ export const ClusterStatus = z.object({
     state: z.enum(REMOTE_STATES),
     ...fields(int, 'nodes connected_nodes lag_records'),
     lag_seconds: number,
+    followed_databases: z.array(int).optional().describe('Those that are read-only copies here.'),
   })
     .optional()
     .describe('The clusters that this one replicates with; absent if there are none.'),

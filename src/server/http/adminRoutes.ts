@@ -146,6 +146,8 @@ export function adminRoutes(deps: RouteDeps) {
     raiseVersion: post('raiseVersion'),
     setReplicas: post('setReplicas'),
     setLease: post('setLease'),
+    follow: post('follow'),
+    promote: post('promote'),
     unshard: post('unshard'),
     shard: post('shard'),
     splitRange: post('splitRange'),

@@ -93,9 +93,21 @@ it('successors with a lower limit take over, catch up, and feed a region @nightl
   const owners = partitioning.unsharded_databases?.[0]?.owners ?? [];
   const [master = 0, second = 0, third = 0] = owners.map((id) => 'abc'.indexOf(id));
   const west = await TestCluster.start(
-    [...COMMON, ...LOW, ...keyFlags, '--cluster', 'west', '--port', `${port}`],
+    [
+      ...COMMON,
+      ...LOW,
+      ...keyFlags,
+      '--cluster',
+      'west',
+      '--port',
+      `${port}`,
+      '--remote',
+      `east=${cluster.at(master).url}`,
+    ],
     1,
   );
+  const follow = ['cluster', 'follow', 'east', `${DURABLE}`, '--url', west.at(0).url];
+  expect(await orlop(follow)).toMatchObject({ code: 0 });
   await cluster.at(second).stop('SIGTERM');
   await cluster.launch(second, undefined, LOW);
   await cluster.waitUntilReady();

@@ -105,6 +105,12 @@ class Region {
     await expect.poll(() => this.values(keys)).toEqual([value]);
   }
 
+  /** Runs a subcommand of `orlop cluster`. */
+  async run(...args: string[]): Promise<void> {
+    const connection = ['--url', this.cluster.at(0).url, '--timeout', '30s'];
+    expect(await orlop(['cluster', ...args, ...connection])).toMatchObject({ code: 0 });
+  }
+
   async clear(): Promise<void> {
     const url = `${this.cluster.at(0).httpUrl}/v1/clear`;
     const headers = { 'content-type': 'application/json' };
@@ -144,6 +150,46 @@ async function waitForSameList(first: Client, second: Client, key: string): Prom
   });
 }
 
+/** Takes database 2 from two separate regions to a standby in the second, and promotes that. */
+async function expectStandby(
+  link: PortForwarder,
+  [active, standby]: readonly [Region, Region],
+  inActive: Client,
+  inStandby: Client,
+): Promise<void> {
+  const settle = () => Promise.all([active.waitFor(SETTLED), standby.waitFor(SETTLED)]);
+  const lengths = () => Promise.all([inActive, inStandby].map((it) => it.call('LLEN', 'jobs')));
+  await inStandby.call('RPUSH', 'jobs', 'a');
+  await inActive.call('RPUSH', 'jobs', 'b', 'c');
+  await active.write(['after the jobs'], 'v');
+  await standby.waitForValue(['after the jobs'], 'v');
+  await settle();
+  expect(await lengths()).toEqual([2, 1]);
+
+  await inStandby.del('jobs');
+  await inActive.call('RPUSH', 'jobs', 'd');
+  await standby.run('follow', active.name, '2');
+  await standby.waitFor({ followed_databases: [2] });
+  await expect.poll(lengths).toEqual([3, 3]);
+  await expect(inStandby.set('k', 'v', { level: 'one' })).rejects.toMatchObject({
+    code: 'READ_ONLY',
+  });
+  await expect(inStandby.call('LPOP', 'jobs')).rejects.toThrow('follows another region');
+  await inActive.call('RPUSH', 'jobs', 'e');
+  await expect.poll(lengths).toEqual([4, 4]);
+
+  // The backlog of the former active region has the later write, and must not replace the list.
+  link.cut();
+  await active.waitFor({ state: 'disconnected' });
+  await standby.run('promote', '2');
+  await expect.poll(() => inStandby.call('LPOP', 'jobs')).toBeDefined();
+  await inActive.call('SET', 'jobs', 'late');
+  link.heal();
+  await settle();
+  expect(await inStandby.call('LLEN', 'jobs')).toBe(3);
+  expect(await active.metric('rejected_total')).toBeGreaterThan(0);
+}
+
 describe('two clusters of three nodes @nightly', () => {
   const link = new PortForwarder();
   const [east, west] = [new Region('east'), new Region('west')];
@@ -170,6 +216,9 @@ describe('two clusters of three nodes @nightly', () => {
     await stopClusters();
     link.close();
   });
+
+  it('keeps a durable database in its region, unless a standby follows it', () =>
+    withClients([east, west], 2, (...clients) => expectStandby(link, [east, west], ...clients)));
 
   it('replicates in both directions without a resync, and no write echoes back', async () => {
     const [eastBefore = 0, westBefore = 0] = await writeCounts();
@@ -243,6 +292,7 @@ describe('two clusters of three nodes @nightly', () => {
 
   it.each([0, 2])('sends a list above max-value in database %d, and renames it', (database) =>
     withClients([east, west], database, async (inEast, inWest) => {
+      if (database === 2) await west.run('follow', 'east', '2');
       await fillList(inEast, '{l}new');
       await inEast.call('RENAME', '{l}new', '{l}list');
       await waitForSameList(inEast, inWest, '{l}list');
@@ -250,7 +300,7 @@ describe('two clusters of three nodes @nightly', () => {
       // Neither side can apply the other's edit.
       link.cut();
       await inEast.call('RPUSH', '{l}list', 'east');
-      await inWest.call('RPUSH', '{l}list', 'west');
+      if (database === 0) await inWest.call('RPUSH', '{l}list', 'west');
       link.heal();
       await waitForSameList(inEast, inWest, '{l}list');
       await settle();
@@ -337,6 +387,7 @@ describe('two single nodes', () => {
     await east.waitForValue(keysOf('deleted'), 'west');
     await east.write(keysOf('early'), 'east');
     await east.write(keysOf('deleted'), undefined);
+    await west.run('follow', 'east', '2');
     for (const database of [0, 2])
       await withClients([east, west], database, (inEast) => fillList(inEast, 'list'));
     expect(await west.values(keysOf('early'))).toEqual([undefined]);
@@ -359,6 +410,7 @@ describe('two single nodes', () => {
     await Promise.all([east.waitFor(SETTLED), west.waitFor(SETTLED)]);
     expect(await east.values(keysOf('deleted'))).toEqual([undefined]);
     expect(node.output()).not.toContain(keyOf('west'));
+    await west.run('promote', '2');
   });
 
   it('keeps the siblings that both sides wrote while the link was cut', async () => {
@@ -375,24 +427,8 @@ describe('two single nodes', () => {
     }
   });
 
-  it('lets no later renewal of a durable key undo its delete, and the later expiry win', () =>
-    withClients([east, west], 2, async (inEast, inWest) => {
-      await inEast.call('MSET', '{s}ended', 'session', '{s}renewed', 'session');
-      await expect.poll(() => inWest.call('EXISTS', '{s}ended', '{s}renewed')).toBe(2);
-      link.cut();
-      await inEast.del('{s}ended');
-      await inEast.call('EXPIRE', '{s}renewed', 5000);
-      await east.waitFor({ state: 'disconnected' });
-      await inWest.touch('{s}ended', '1h');
-      await inWest.call('EXPIRE', '{s}ended', 3000);
-      await inWest.call('EXPIRE', '{s}renewed', 1000);
-      link.heal();
-      await Promise.all([east.waitFor(SETTLED), west.waitFor(SETTLED)]);
-      for (const client of [inEast, inWest]) {
-        await expect.poll(() => client.call('EXISTS', '{s}ended')).toBe(0);
-        await expect.poll(() => client.call('TTL', '{s}renewed')).toBeLessThanOrEqual(1000);
-      }
-    }));
+  it('keeps a durable database in its region, unless a standby follows it', () =>
+    withClients([east, west], 2, (...clients) => expectStandby(link, [east, west], ...clients)));
 
   it('does not let a client request a resync', async () => {
     const socket = await RawSocket.connect(east.cluster.at(0).url);
@@ -448,6 +484,7 @@ describe('a full cluster that evicts its writes during an outage @nightly', () =
       east.start(west, ['--remote-key', `west=${keyOf('west')}`, '--data-dir', folder, ...small]),
       west.start(east, ['--remote-key', `east=${keyOf('east')}`, '--memory', '128mb']),
     ]);
+    await west.run('follow', 'east', '2');
   });
 
   afterAll(async () => {

@@ -4,7 +4,7 @@
  */
 
 import { coalesce } from '../../../base/coalesce.js';
-import { isInMask } from '../../../base/databases.js';
+import { databaseOf, isInMask } from '../../../base/databases.js';
 import type { Pipeline } from '../../../pipeline/pipeline.js';
 import type { Session } from '../../../pipeline/sessions/session.js';
 import { type Confirm, DIRECT, type Stage } from '../../../pipeline/stage.js';
@@ -13,6 +13,8 @@ import { firstRequest } from '../../../protocol/requestReader.js';
 import { responseMessage } from '../../../protocol/response.js';
 import { STATUS } from '../../../protocol/status.js';
 import { OP_SET } from '../../../protocol/wire.js';
+import { isRemote } from '../../../security/principal.js';
+import { followingOf } from '../../../topology/topology.js';
 import type { DelegatedStream } from '../../durable/delegatedStream.js';
 import type { NodeContext } from '../../replication/nodeContext.js';
 import { ProgressPoller } from '../../replication/progressPoller.js';
@@ -82,9 +84,16 @@ export class DurableAcks implements Stage {
         response ?? responseMessage({ id, opcode, status: STATUS.UNAVAILABLE }),
       );
     const { round } = progress;
+    // The core refuses these too, but only at the master, where a forwarded one comes from a peer.
+    const isUnwanted =
+      isRemote(session.principal) && !isInMask(followingOf(view.topology), databaseOf(key));
     const asWrite = { session, opcode: OP_SET, key, level: 'one', routesToMaster: true } as const;
     const [master] = view.chainOf(key);
-    if (routeDurable(this.#deps, asWrite).kind === 'durable') {
+    if (isUnwanted)
+      this.#deps.timers.soon(() =>
+        respond(responseMessage({ id, opcode, status: STATUS.FORBIDDEN })),
+      );
+    else if (routeDurable(this.#deps, asWrite).kind === 'durable') {
       const onResponse = (response: Uint8Array): void => {
         const copy = Buffer.from(response);
         end();

@@ -499,6 +499,8 @@ const CLUSTER = {
   },
   setReplicas: change('Change the number of copies, by a migration', 'ReplicasRequest'),
   setLease: change("Change the length of the masters' lease", 'MasterLeaseRequest'),
+  follow: change("Make durable databases read-only copies of a remote cluster's", 'FollowRequest'),
+  promote: change('Make databases stop following, and take writes', 'UnshardRequest'),
   unshard: {
     ...change('Make empty databases unsharded', 'UnshardRequest'),
     description: 'Needs all members. The databases refuse writes meanwhile.',

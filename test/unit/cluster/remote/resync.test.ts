@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { NO_CLEARS } from '../../../../src/base/databases.js';
+import { ALL_DATABASES, NO_CLEARS } from '../../../../src/base/databases.js';
 import { systemRandom } from '../../../../src/base/random.js';
 import { TokenBucket } from '../../../../src/base/tokenBucket.js';
 import { Resync, type ResyncDeps } from '../../../../src/cluster/remote/resync.js';
@@ -50,6 +50,7 @@ it('pauses for an hour between periodic resyncs that take more than an hour', as
     forwarder: { request, setPeers: ignore } as unknown as ResyncDeps['forwarder'],
     bandwidth: new TokenBucket(timers, { perSecond: 1e9, burstSeconds: 1 }),
     lastContact: { advance: ignore, isSeparated: () => false },
+    databases: () => ALL_DATABASES,
     connected: () => remote,
     doubtAbout: () => undefined,
     onForgotten: ignore,
