@@ -18,7 +18,9 @@ import { databaseOf } from "../base/database";
 import { FRAME_ARRIVAL, FRAME_PERMISSIONS } from "../base/frame";
 import { itemsMax, valueBytesMax } from "../base/layout";
 import { COMMAND_GET, COMMAND_SET, authorize } from "../base/permissions";
-import { followingDatabases, isFollowing, readOnlyDatabases, readOnlyStatus } from "../base/readOnly";
+import {
+  followingDatabases, isFollowing, readOnlyDatabases, readOnlyStatus,
+} from "../base/readOnly";
 import {
   FLAG_TTL, FLAG_WITH_META, OP_GET, OP_SET, REQUEST_HEADER_BYTES, RESPONSE_HAS_VALUE,
   STATUS_NOT_FOUND, STATUS_OK,

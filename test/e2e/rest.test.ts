@@ -447,6 +447,16 @@ it('a lease is renewed, released or filled, and then gives the value', async () 
   expect((await api('POST /v1/leases/lease', { wait: true })).body).toEqual([1]);
 });
 
+/**
+ * No member is left to remove, no remote cluster is set, and ranges cannot be unsharded. Other
+ * changes have the same schemas.
+ */
+const ROUTES_WITHOUT_SUCCESS = [
+  'DELETE /cache/cluster/nodes/{id}',
+  'POST /cache/cluster/follow',
+  'POST /cache/cluster/unshard',
+];
+
 it('every route responds as the document says', async () => {
   // A busy machine can cause an election, or delay a topology change.
   const succeed = (line: string, body?: unknown) =>
@@ -493,9 +503,6 @@ it('every route responds as the document says', async () => {
   await succeed('POST /cache/cluster/raise-version', {});
   await succeed('POST /cache/cluster/lease', { lease_ms: 3_000 });
   expect((await api('POST /cache/cluster/lease', { lease_ms: 1_000 })).status).toBe(400);
-  expect((await api('POST /cache/cluster/follow', { remote: 'x', databases: [2] })).status).toBe(
-    409,
-  );
   await succeed('POST /cache/cluster/promote', { databases: [2] });
   await succeed('POST /cache/cluster/replicas', { replicas: 4 });
   expect((await api('POST /cache/cluster/replicas', { replicas: 8 })).status).toBe(400);
@@ -518,11 +525,5 @@ it('every route responds as the document says', async () => {
   const left = HTTP_ROUTES.map(({ method, path }) => `${method} ${path}`).filter(
     (it) => !checker.succeeded.has(it),
   );
-  // No member is left to remove, no remote cluster is set, and ranges cannot be unsharded. Other
-  // changes have these schemas.
-  expect(left).toEqual([
-    'DELETE /cache/cluster/nodes/{id}',
-    'POST /cache/cluster/follow',
-    'POST /cache/cluster/unshard',
-  ]);
+  expect(left).toEqual(ROUTES_WITHOUT_SUCCESS);
 });

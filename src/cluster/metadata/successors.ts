@@ -10,7 +10,7 @@
  * - a rolling replacement is in progress, in which each successor joins first: an owner has
  *   recently joined and an older one was removed, and more owners have joined than were removed.
  *
- * An owner that is removed soon after it has joined only undoes its own join, and replaces no member.
+ * The removal of an owner that has recently joined only undoes that join.
  *
  * Every member applies this rule, not only the controller: gossip does not tell a new node about
  * members that left before it came.

@@ -60,10 +60,7 @@ export interface RemoteClusterDeps
   readonly progress: Pick<ReplicationProgress, 'clocks' | 'wakeups' | 'replicaState'>;
   readonly store: ResyncDeps['store'] &
     GapsDeps['store'] &
-    Pick<
-      Store,
-      'durableDatabases' | 'highestEvictedVersion' | 'hasEvictedEarly' | 'distrustRemoteCopies'
-    >;
+    Pick<Store, 'highestEvictedVersion' | 'hasEvictedEarly' | 'distrustRemoteCopies'>;
   /** The memory for queued writes, over all members. */
   readonly queueBytes: number;
 }
@@ -187,9 +184,9 @@ export class RemoteCluster {
   }
 
   #selectDatabases(): void {
-    const { view, store, localName } = this.#deps;
-    const here = view.topology ? durableDatabasesOf(view.topology) : store.durableDatabases;
-    this.#cached = ALL_DATABASES & ~(here | durableDatabasesOf(this.topology));
+    const { view, localName } = this.#deps;
+    const durable = durableDatabasesOf(view.topology) | durableDatabasesOf(this.topology);
+    this.#cached = ALL_DATABASES & ~durable;
     const sent = this.#cached | followingOf(this.topology, localName);
     // The members' own resyncs may have begun before this node has learned of the change.
     if ((sent & ~this.#sent) !== 0) for (const it of this.#members.values()) it.requestResync();

@@ -124,6 +124,14 @@ export const CLUSTER_FORMATS: readonly Format[] = [
           castingVote: MEMBER_B.id,
           lease: { ms: 5_000, longestMs: 10_000 },
         },
+        'databases that follow remote clusters': {
+          ...TOPOLOGY,
+          clusterVersion: 4,
+          followed: [
+            { name: 'eu', databases: 4 },
+            { name: 'asia', databases: 0x8001 },
+          ],
+        },
         'a migration of ranges': {
           ...TOPOLOGY,
           strategy: 'chain',
