@@ -330,6 +330,11 @@ export class NotPersistentError extends StatusError {
   override readonly name = 'NotPersistentError';
 }
 
+/** `READ_ONLY`: the database follows another region, and takes no writes in this one. */
+export class ReadOnlyError extends StatusError {
+  override readonly name = 'ReadOnlyError';
+}
+
 /** Statuses after which the request may or may not have been applied. */
 const UNKNOWN_OUTCOMES: readonly StatusName[] = [
   'INTERNAL',
@@ -369,6 +374,7 @@ const ERROR_CLASSES: Partial<Record<StatusName, typeof StatusError>> = {
   CROSS_SLOT: CrossSlotError,
   NOT_BOOTSTRAPPED: NotBootstrappedError,
   NOT_PERSISTENT: NotPersistentError,
+  READ_ONLY: ReadOnlyError,
 };
 
 /** Creates the error for a status. An unknown status yields a `StatusError`, outcome `unknown`. */

@@ -56,7 +56,7 @@ describe('the status table', () => {
       expect(error.name).toBe(error.constructor.name);
       classes.add(error.constructor);
     }
-    expect(classes.size).toBe(29);
+    expect(classes.size).toBe(30);
     expect(errors.errorOfStatus(99)).toMatchObject({ code: 'STATUS_99', outcome: 'unknown' });
   });
 });
