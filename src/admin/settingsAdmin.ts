@@ -250,11 +250,11 @@ export class SettingsAdmin {
   /** Resolves to the settings that have changed. */
   #update(
     action: string,
-    { user, address }: Origin,
+    { user, address, key_id }: Origin,
     compute: (current: RunningSettings) => RunningSettings,
   ): Promise<Record<string, string>> {
     const { apply, writeAudit } = this.#deps;
-    const event = { event: 'admin', action, user, address } as const;
+    const event = { event: 'admin', action, user, address, key_id } as const;
     const done = this.#queue.then(async () => {
       const previous = this.#current;
       try {

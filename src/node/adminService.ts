@@ -264,7 +264,7 @@ export class AdminService {
 
   async #createDiagnostics() {
     const { NodeDiagnostics } = await import('../admin/diagnostics/diagnostics.js');
-    const { settings, thread, logLines, askThreads } = this.#deps;
+    const { settings, thread, logLines, askThreads, askEveryThread } = this.#deps;
     const { store, lane, view, progress } = thread;
     return new NodeDiagnostics({
       ...systemRuntime,
@@ -282,7 +282,9 @@ export class AdminService {
       slowlogThresholdMs: () => settings.current.config.slowlogThresholdMs,
       send: (request, callback) => thread.pipeline.callLocal(request, callback),
       pollThreads: (query) => askThreads('pollMonitor', query),
-      inspectThreads: ((topic) => askThreads('inspect', topic)) as InspectThreads,
+      // A key may be in use on just the thread that is busy.
+      inspectThreads: ((topic) =>
+        (topic === 'apikeys' ? askEveryThread : askThreads)('inspect', topic)) as InspectThreads,
     });
   }
 

@@ -19,7 +19,13 @@ import {
   STATUS_BY_RULE,
   UNKNOWN_USER,
 } from './audit.js';
-import { Authenticator, type Identity, type Verification } from './authenticator.js';
+import {
+  type ApiKey,
+  Authenticator,
+  type Identity,
+  keyIdOf,
+  type Verification,
+} from './authenticator.js';
 import { type Caller, type ClientCertificate, ClientPrincipal } from './clientPrincipal.js';
 import { type ClientLimits, DEFAULT_RULES, Firewall, FirewallTables } from './firewall.js';
 import { Privileges } from './privileges.js';
@@ -85,6 +91,10 @@ export class AccessControl {
   /** A reload replaces the object. */
   get policy(): SecurityPolicy {
     return this.#policy;
+  }
+
+  get apiKeys(): readonly ApiKey[] {
+    return this.#authenticator.apiKeys;
   }
 
   update(policy: SecurityPolicy): void {
@@ -200,6 +210,7 @@ export class AccessControl {
       reason: isVerified ? 'expired or disabled' : verification.reason,
       user: verification.user ?? UNKNOWN_USER,
       address: caller.address.toString(),
+      key_id: keyIdOf(verification),
     });
     return new Refusal(rule);
   }
@@ -214,7 +225,10 @@ export class AccessControl {
     const { countRefusal, clock } = this.#deps;
     const deps = { firewall: this.#firewall, audit: this.#audit, countRefusal };
     const principal = new ClientPrincipal(deps, caller, identity, privileges);
-    return clock.nowMs() < principal.expiresMs ? principal : undefined;
+    const nowMs = clock.nowMs();
+    if (nowMs >= principal.expiresMs) return undefined;
+    principal.markUsed(nowMs);
+    return principal;
   }
 
   /** The same client under the current policy. Undefined, and audited, if it has lost access. */

@@ -28,6 +28,8 @@ export interface AuditEvent {
   /** `-` if unknown. A name that is not in the users file is not logged: it may be a password. */
   readonly user: string;
   readonly address: string;
+  /** The public id of the API key that the client has presented. */
+  readonly key_id?: string | undefined;
   /** The name of a command or a route. */
   readonly action?: string | undefined;
   readonly rule?: Rule;
@@ -43,7 +45,7 @@ export interface AuditEvent {
 }
 
 /** The client that an event is about. */
-export type Origin = Pick<AuditEvent, 'user' | 'address'>;
+export type Origin = Pick<AuditEvent, 'user' | 'address' | 'key_id'>;
 
 export const UNKNOWN_USER = '-';
 export const UNKNOWN_ORIGIN: Origin = { user: UNKNOWN_USER, address: '-' };

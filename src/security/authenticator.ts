@@ -12,16 +12,30 @@ import type { Clock } from '../base/clock.js';
 import { messageOf } from '../base/errors.js';
 import { setLatest } from '../base/setLatest.js';
 import { parsePasswordToken } from '../protocol/hello.js';
-import { hashApiKey, NO_PASSWORD, verifyPassword } from './credentialHashing.js';
+import {
+  apiKeyId,
+  hashApiKey,
+  looksLikeApiKey,
+  NO_PASSWORD,
+  verifyPassword,
+} from './credentialHashing.js';
 import { type JwtClaims, JwtVerifier } from './jwt.js';
 import { USER_NAME } from './names.js';
 import type { SecurityPolicy } from './securityPolicy.js';
 import { verifyToken } from './tokenVerifier.js';
 
+/** An API key of the users file. The object lasts for as long as the file has the key. */
+export interface ApiKey {
+  readonly id: string;
+  /** The Unix time of its latest login or open connection on this thread, or 0. */
+  lastUsedMs: number;
+}
+
 /** A verified credential. `user` of a built-in or JWT identity cannot be a name in the file. */
 export type Identity = { readonly user: string } & (
   | { readonly method: 'anonymous' | 'auth-token' | 'certificate' }
-  | { readonly method: 'api-key' | 'password'; readonly hash: string }
+  | { readonly method: 'api-key'; readonly hash: string; readonly key: ApiKey }
+  | { readonly method: 'password'; readonly hash: string }
   | (JwtClaims & { readonly method: 'jwt'; readonly verifier: JwtVerifier })
 );
 
@@ -29,9 +43,13 @@ export interface LoginFailure {
   readonly reason: string;
   /** Only if the users file has this name, or a valid signature vouches for it. */
   readonly user?: string | undefined;
+  /** Set for an API key that the users file lacks, such as a retired one. */
+  readonly keyId?: string;
   /** The credential was not checked, so the client should try again. */
   readonly isTemporary?: boolean;
 }
+
+type KeyIdentity = Extract<Identity, { method: 'api-key' }>;
 
 export type Verification = Identity | LoginFailure;
 
@@ -59,7 +77,7 @@ export class Authenticator {
     jwt: new Map<string, Promise<Verification>>(),
   };
   #policy: SecurityPolicy = {};
-  #usersByKey = new Map<string, string>();
+  #identitiesByHash = new Map<string, KeyIdentity>();
   #jwt: JwtVerifier | undefined;
   #lastPasswordCheck: Promise<unknown> = Promise.resolve();
 
@@ -79,9 +97,18 @@ export class Authenticator {
     this.#policy = policy;
     // A new map, because checks under the old policy may still add to theirs.
     this.#wrongPasswords = new Map();
-    this.#usersByKey = new Map(
-      [...(users?.users ?? [])].flatMap(([name, { keys }]) => keys.map((key) => [key, name])),
-    );
+    const previous = this.#identitiesByHash;
+    this.#identitiesByHash = new Map();
+    for (const [user, { keys }] of users?.users ?? []) {
+      for (const hash of keys) {
+        const key = previous.get(hash)?.key ?? { id: apiKeyId(hash), lastUsedMs: 0 };
+        this.#identitiesByHash.set(hash, { method: 'api-key', user, hash, key });
+      }
+    }
+  }
+
+  get apiKeys(): ApiKey[] {
+    return Array.from(this.#identitiesByHash.values(), ({ key }) => key);
   }
 
   /** The current roles of an identity, or undefined if it has expired or has been revoked. */
@@ -118,18 +145,22 @@ export class Authenticator {
     const secret = login?.password ?? token;
     if (verifyToken(secret, this.#tokenDigest)) return TOKEN_HOLDER;
     const hash = hashApiKey(secret);
-    const user = this.#usersByKey.get(hash);
-    if (user !== undefined) return { method: 'api-key', user, hash };
+    const known = this.#identitiesByHash.get(hash);
+    if (known !== undefined) return known;
     const jwt = this.#jwt;
     if (login === undefined && jwt !== undefined && JWT_SHAPE.test(token))
       return this.#verifyOnce('jwt', token, () => verifyJwt(jwt, token));
-    if (login === undefined || this.#policy.users === undefined) return { reason: 'unknown token' };
+    const unknownKey = looksLikeApiKey(secret) && { keyId: apiKeyId(hash) };
+    if (login === undefined || this.#policy.users === undefined)
+      return { reason: 'unknown token', ...unknownKey };
     // Before the cache, whose quick response would confirm a guess.
     if (!mayCheckPassword()) return BACKING_OFF;
     return this.#verifyOnce('password', token, () => {
-      const check = this.#lastPasswordCheck.then(() =>
-        mayCheckPassword() ? this.#verifyPassword(login.username, secret) : BACKING_OFF,
-      );
+      const check = this.#lastPasswordCheck.then(async () => {
+        if (!mayCheckPassword()) return BACKING_OFF;
+        const result = await this.#verifyPassword(login.username, secret);
+        return 'reason' in result ? { ...result, ...unknownKey } : result;
+      });
       this.#lastPasswordCheck = check.catch(() => {});
       return check;
     });
@@ -179,6 +210,12 @@ export class Authenticator {
     pending.set(key, result);
     return result;
   }
+}
+
+/** The id of the API key behind a login or its failure, if there is one. */
+export function keyIdOf(verification: Verification): string | undefined {
+  if (!('method' in verification)) return verification.keyId;
+  return verification.method === 'api-key' ? verification.key.id : undefined;
 }
 
 async function verifyJwt(verifier: JwtVerifier, token: string): Promise<Verification> {

@@ -1,5 +1,5 @@
 import { type AuditEvent, type AuditLog, type Origin, type Rule, UNKNOWN_ORIGIN } from './audit.js';
-import type { Identity } from './authenticator.js';
+import { type Identity, keyIdOf } from './authenticator.js';
 import { type CallLimits, DEFAULT_USER } from './callLimits.js';
 import type { ClientLimits, Firewall } from './firewall.js';
 import type { IpAddress } from './ipAddresses.js';
@@ -75,7 +75,13 @@ export class ClientPrincipal implements Principal {
   }
 
   get origin(): Origin {
-    return { user: this.identity.user, address: this.caller.address.toString() };
+    const { identity, caller } = this;
+    return { user: identity.user, address: caller.address.toString(), key_id: keyIdOf(identity) };
+  }
+
+  /** Notes that its API key, if it has one, is in use at this Unix time. */
+  markUsed(nowMs: number): void {
+    if (this.identity.method === 'api-key') this.identity.key.lastUsedMs = nowMs;
   }
 
   /** The same client after it has lost access, for a connection that has not closed yet. */
@@ -116,7 +122,7 @@ export class ClientPrincipal implements Principal {
   }
 
   /** Writes to the audit log. */
-  record(event: Omit<AuditEvent, 'user' | 'address'>): void {
+  record(event: Omit<AuditEvent, keyof Origin>): void {
     this.#deps.audit.record({ ...event, ...this.origin });
   }
 }
@@ -126,6 +132,11 @@ const ALL_KEYS = new KeyScope(['']);
 /** Only a client's roles restrict the keys that it may read. */
 export function readableKeys(principal: Principal | undefined): KeyScope {
   return principal instanceof ClientPrincipal ? principal.privileges.readable : ALL_KEYS;
+}
+
+/** Undefined unless the client has logged in with an API key. */
+export function apiKeyIdOf(principal: Principal): string | undefined {
+  return principal instanceof ClientPrincipal ? keyIdOf(principal.identity) : undefined;
 }
 
 /** For the audit log. A node without access control does not know its clients. */

@@ -19,6 +19,14 @@ export function hashApiKey(key: string): string {
   return `sha256:${createHash('sha256').update(key).digest('hex')}`;
 }
 
+/** A key's public name: the first eight digits of its hash, as the users file has it. */
+export const apiKeyId = (hash: string): string => hash.slice('sha256:'.length).slice(0, 8);
+
+const API_KEY_SHAPE = new RegExp(`^${API_KEY_PREFIX}[\\w-]{43}$`);
+
+/** Any other secret may be a password, of which even a part of the hash would help a guess. */
+export const looksLikeApiKey = (secret: string): boolean => API_KEY_SHAPE.test(secret);
+
 /** One of OWASP's settings for scrypt (RFC 7914). It takes 16 MiB, which fits small containers. */
 const COST = { N: 2 ** 14, r: 8, p: 5 };
 const HASH_PREFIX = `scrypt:${COST.N}:${COST.r}:${COST.p}:`;

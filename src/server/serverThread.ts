@@ -70,7 +70,7 @@ import { NO_IO_THREAD, TOO_MANY_CONNECTIONS } from './http/replies.js';
 import { HttpRouter } from './http/router.js';
 import { buildPipeline, type StagesDeps } from './stages.js';
 import { syncEvictionsService } from './syncEvictions.js';
-import { listClients } from './websocket/clientList.js';
+import { listClients, listKeyUses } from './websocket/clientList.js';
 import { CLOSE_OUTCOME_UNKNOWN, closeReason } from './websocket/closeCodes.js';
 import { Connection, type ConnectionDeps } from './websocket/connection.js';
 import { Handshake, type Initiator } from './websocket/handshake.js';
@@ -152,10 +152,12 @@ export class ServerThread implements ExchangeHost {
   ports: { readonly isIdle: boolean; close(): void } | undefined;
   #commandRunner: Promise<RunCommands> | undefined;
   #failed = false;
+  readonly #startedMs: number;
 
   constructor(deps: ServerThreadDeps) {
     const { lane, sharedState, limits, clock, timers, cluster, clusterState } = deps;
     this.#deps = deps;
+    this.#startedMs = clock.nowMs();
     this.store = deps.store;
     this.sharedState = sharedState;
     this.log = deps.log;
@@ -271,6 +273,11 @@ export class ServerThread implements ExchangeHost {
       hotkeys: () => this.recorder.hotKeys.rates(),
       slowlog: () => this.recorder.slowLog.entries,
       clients: () => listClients(this.pipeline.sessions, this.clock.monotonicMs()),
+      apikeys: () => {
+        this.#markKeysUsed();
+        const keys = listKeyUses(this.access?.apiKeys ?? [], this.pipeline.sessions);
+        return { since_ms: this.#startedMs, keys };
+      },
     };
     return reports[topic]();
   }
@@ -341,7 +348,16 @@ export class ServerThread implements ExchangeHost {
     }
   }
 
+  /** An open connection counts as a use of its API key, so that its requests need not. */
+  #markKeysUsed(): void {
+    if (this.access?.policy.users === undefined) return;
+    const nowMs = this.clock.nowMs();
+    for (const session of this.pipeline.sessions)
+      if (session?.principal instanceof ClientPrincipal) session.principal.markUsed(nowMs);
+  }
+
   readonly #tick = (): void => {
+    this.#markKeysUsed();
     this.#timeouts.tick(this.pipeline.sessions);
     this.reserve.tick();
     this.#refreshPrincipals(this.clock.nowMs());

@@ -186,6 +186,7 @@ const ROUTE_NEEDS: Readonly<Record<string, string>> = {
   'GET /v1/diagnostics/prefixes': 'monitor',
   'GET /v1/diagnostics/slowlog': 'monitor',
   'GET /v1/diagnostics/databases': 'monitor',
+  'GET /v1/diagnostics/apikeys': 'monitor',
   'GET /v1/diagnostics/requests': 'monitor',
   'GET /v1/diagnostics/clients': 'monitor',
   'GET /v1/diagnostics/logs': 'monitor',

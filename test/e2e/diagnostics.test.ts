@@ -10,6 +10,7 @@ import type {
   KeyPage,
   PrefixPage,
 } from '../../src/protocol/http/diagnostics.js';
+import { apiKeyId, hashApiKey } from '../../src/security/credentialHashing.js';
 import { listenInTest } from '../support/listen.js';
 import { waitFor } from '../support/waitFor.js';
 import { orlop } from './support/cli.js';
@@ -20,7 +21,12 @@ import { TestCluster } from './support/testCluster.js';
 
 const CLUSTER_KEY = 'ab'.repeat(32);
 const CLIENT_NAME = 'tester\u001b[2J\u2028\u3164';
-const USERS = { admin: ['admin'], monitor: ['monitor'], shop: ['shop', 'monitor'] };
+const USERS = {
+  admin: ['admin'],
+  monitor: ['monitor'],
+  shop: ['shop', 'monitor'],
+  job: ['reader'],
+};
 const ROLES = { shop: [{ allow: ['read'], prefixes: ['shop:'] }] };
 const LISTED = Array.from({ length: 300 }, (_, n) => `${n % 2 ? 'shop' : 'sales'}:${n}`).sort();
 
@@ -39,6 +45,7 @@ let client: ReturnType<typeof connect>;
 
 const call = (path: string, user = 'admin', init = {}, server = servers[0] as TestServer) =>
   request(server, keyOf(user), path, init);
+const idOf = (user: string): string => apiKeyId(hashApiKey(keyOf(user)));
 const json = async (...args: Parameters<typeof call>) => JSON.parse((await call(...args)).text);
 
 function diagnose<Name extends keyof Diagnostics>(
@@ -91,6 +98,7 @@ afterAll(() => client?.close());
 it('whoami names the user and what it may do', async () => {
   const { operations, ...rest } = await json('/v1/whoami', 'shop');
   expect(rest).toMatchObject({ user: 'shop', roles: USERS.shop, node: 'n0', cluster: 'orlop' });
+  expect(rest.key_id).toBe(idOf('shop'));
   expect(operations).toEqual(expect.arrayContaining(['get', 'scan', 'hotkeys']));
   expect(operations.filter((it: string) => ['set', 'touch', 'backup'].includes(it))).toEqual([]);
 });
@@ -407,7 +415,9 @@ it('the history has the requests, and can be read incrementally', async () => {
 it('lists clients, log lines and settings, without secrets', async () => {
   const clients = (await diagnose('clients')).nodes.flatMap((node) => node.clients);
   expect(clients).toContainEqual(expect.objectContaining({ kind: 'peer', user: null }));
-  expect(clients).toContainEqual(expect.objectContaining({ user: 'admin', address: '127.0.0.1' }));
+  expect(clients).toContainEqual(
+    expect.objectContaining({ user: 'admin', key_id: idOf('admin'), address: '127.0.0.1' }),
+  );
   const logs = await diagnose('logs');
   expect(logs.nodes.map(({ lines }) => lines.some((it) => it.message === 'ready'))).toEqual([
     true,
@@ -420,6 +430,22 @@ it('lists clients, log lines and settings, without secrets', async () => {
     expect.objectContaining({ name: 'zone', value: 'z0' }),
   );
   expect(JSON.stringify([logs, config])).not.toContain(CLUSTER_KEY);
+});
+
+it('user list has the use of each key on any node, and an unused key can be retired', async () => {
+  // In this copy of the file, the key of `job` has a successor.
+  const file = JSON.parse(usersFile(USERS, ROLES));
+  file.users.job.keys.unshift(hashApiKey('new'));
+  const path = folder.write('rotated.yaml', JSON.stringify(file));
+  const login = ['--url', cluster.at(0).url, '--auth-token', keyOf('monitor'), '--timeout', '1m'];
+  const run = (...args: string[]) => orlop(['user', ...args, '--users-file', path, ...login]);
+  await call('/v1/keys/nightly', 'job', {}, cluster.at(2));
+  const listed = async (): Promise<string> => (await run('list')).stdout;
+  const uses = `${idOf('admin')} has \\d+ open conn.* of any node, ${idOf('job')} was used .* ago`;
+  await expect.poll(listed).toMatch(new RegExp(uses, 's'));
+  const retire = async () =>
+    (await run('rotate', 'job', '--retire-old', '--unused-for', '0')).stderr;
+  await expect.poll(retire).toContain(`${idOf('job')} of job is revoked`);
 });
 
 it('the commands print tables without control characters, or JSON', async () => {

@@ -8,7 +8,7 @@ import { connect } from '../../src/client/index.js';
 import { passwordToken } from '../../src/protocol/hello.js';
 import { STATUS } from '../../src/protocol/status.js';
 import { CLOSE_GOING_AWAY, OP_CLEAR, SUBPROTOCOL } from '../../src/protocol/wire.js';
-import { hashApiKey } from '../../src/security/credentialHashing.js';
+import { apiKeyId, hashApiKey } from '../../src/security/credentialHashing.js';
 import { PEER_LINK_HEADER } from '../../src/security/remoteEndpoint.js';
 import { nightlyAfterFirst } from '../support/sets.js';
 import {
@@ -37,6 +37,7 @@ const basic = (pair: string) => ({
   authorization: `Basic ${Buffer.from(pair).toString('base64')}`,
 });
 const folder = new SecretFolder();
+const idOf = (key: string): string => apiKeyId(hashApiKey(key.trim()));
 
 async function user(file: string, args: string, input?: string): Promise<string> {
   const result = await orlop(
@@ -275,6 +276,7 @@ it('a key is rotated under load without a failed or repeated call', async () => 
   expect(first).toMatch(/^orlop_[\w-]{43}\n$/);
   expect(readFileSync(file, 'utf8')).not.toContain(first.trim());
   expect(statSync(file).mode & 0o777).toBe(0o600);
+  const monitorKey = (await user(file, 'add ops --role monitor')).trim();
   const server = await startServer({ flags: ['--users-file', file] });
   onTestFinished(async () => void (await server.stop()));
   let [key, logins, count, isRunning] = [first.trim(), 0, 0, true];
@@ -293,19 +295,29 @@ it('a key is rotated under load without a failed or repeated call', async () => 
     second = (await user(file, 'rotate app')).trim();
   });
   key = second;
-  await user(file, 'rotate app --retire-old');
+  const retire = ['user', 'rotate', 'app', '--retire-old', '--users-file', file];
+  const nodeFlags = ['--url', server.url, '--auth-token', monitorKey, '--timeout', '1m'];
+  const refusal = `key ${idOf(first)} of app has 1 open connection;`;
+  await expect.poll(() => count).toBeGreaterThan(0);
+  expect(await orlop([...retire, ...nodeFlags])).toMatchObject({
+    code: 1,
+    stderr: expect.stringContaining(refusal),
+  });
+  await user(file, 'rotate app --retire-old --force');
   await expect.poll(() => logins).toBe(2);
   isRunning = false;
   await load;
   expect(await client.incr('count', 0)).toBe(count);
   expect((await request(server, first.trim(), '/v1/keys/count')).status).toBe(401);
+  const failure = expect.objectContaining({ event: 'login', key_id: idOf(first) });
+  await expect.poll(() => auditLines(server)).toContainEqual(failure);
   await user(file, 'disable app');
   await expect.poll(async () => (await request(server, key, '/v1/keys/count')).status).toBe(401);
-  expect(JSON.parse(await user(file, 'list --json'))).toEqual([
-    { name: 'app', roles: ['writer'], keys: 1, password: false, disabled: true },
-  ]);
+  const app = { name: 'app', roles: ['writer'], keys: 1, password: false, disabled: true };
+  const [listed] = JSON.parse(await user(file, 'list --json'));
+  expect(listed).toEqual({ ...app, api_keys: [{ id: idOf(key) }] });
   await user(file, 'remove app');
-  expect(await user(file, 'list --json')).toBe('[]\n');
+  expect(await user(file, 'list --json')).not.toContain('app');
 });
 
 it('a broken file stops the start', async () => {

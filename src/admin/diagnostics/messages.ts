@@ -64,11 +64,12 @@ export interface ThreadReports {
   readonly hotkeys: readonly HotKey[];
   readonly slowlog: readonly SlowRequest[];
   readonly clients: Diagnostics['clients'];
+  readonly apikeys: Omit<Diagnostics['apikeys'], 'total'>;
 }
 
 export type ThreadTopic = keyof ThreadReports;
 
-/** Collects the reports of all threads that respond. */
+/** Collects the reports of all threads that respond. For `apikeys`, it rejects unless all do. */
 export type InspectThreads = <Topic extends ThreadTopic>(
   topic: Topic,
 ) => Promise<ThreadReports[Topic][]>;

@@ -2,6 +2,7 @@
 import { sumOf } from '../../base/sum.js';
 import { type HotKey, hotKeyId } from '../../pipeline/monitoring/hotKeys.js';
 import { SLOW_LOG_ENTRIES, type SlowRequest } from '../../pipeline/monitoring/slowLog.js';
+import { combineKeyUses } from '../../protocol/http/apiKeyUses.js';
 import type { Diagnostics } from '../../protocol/http/diagnostics.js';
 import type { HitRatioEstimator } from '../../store/curve/estimator.js';
 import { type BigKeySample, BigKeys, type BigKeysDeps } from './bigKeys.js';
@@ -16,7 +17,7 @@ export const MAX_LIST_BYTES = 128 * 1024;
 
 /** Like `Diagnostics`, but with compact samples, and with keys as `sampledKey` returns them. */
 export interface NodeReports
-  extends Pick<Diagnostics, 'clients' | 'databases' | 'logs' | 'config'> {
+  extends Pick<Diagnostics, 'clients' | 'apikeys' | 'databases' | 'logs' | 'config'> {
   readonly history: { readonly interval_ms: number; readonly rows: readonly HistoryRow[] };
   readonly hotkeys: { readonly keys: readonly HotKey[] };
   readonly bigkeys: BigKeySample;
@@ -102,6 +103,14 @@ export function createNodeReporter(deps: NodeReporterDeps): NodeReporter {
       const total = sumOf(threads, (thread) => thread.total);
       const peer_links = sumOf(threads, (thread) => thread.peer_links);
       return { total, peer_links, clients: fitting(all.slice(0, MAX_LISTED_CLIENTS), maxBytes) };
+    },
+    async apikeys(_, maxBytes) {
+      const threads = await inspectThreads('apikeys');
+      const all = combineKeyUses(threads);
+      const keys = fitting(all, maxBytes);
+      const omittedMs = all[keys.length]?.last_used_ms ?? 0;
+      const since_ms = Math.max(omittedMs, ...threads.map((thread) => thread.since_ms));
+      return { since_ms, total: all.length, keys };
     },
     databases: async () => deps.databases(),
     logs: async (sinceMs, maxBytes) => {

@@ -64,6 +64,7 @@ const PRESENTERS: {
     ),
   }),
   clients: (report) => report,
+  apikeys: (report) => report,
   databases: (report) => report,
   logs: (report) => report,
   config: (report) => report,

@@ -56,9 +56,10 @@ function slowRow(node: string, request: Diagnostics['slowlog']['requests'][numbe
 }
 
 function clientRow(node: string, client: ClientDescription): Row {
-  const { protocol, kind, address, user, age_ms, frames, buffered_bytes, name } = client;
+  const { protocol, kind, address, user, key_id, age_ms, frames, buffered_bytes, name } = client;
   const age = formatDuration(age_ms - (age_ms % 1000));
-  const cells = [protocol, kind, address, user ?? '-', age, frames, buffered_bytes, name];
+  const login = [user ?? '-', key_id ?? '-'];
+  const cells = [protocol, kind, address, ...login, age, frames, buffered_bytes, name];
   return { rank: frames, node, cells };
 }
 
@@ -88,7 +89,7 @@ const VIEWS: { readonly [Name in Topic]: View<Diagnostics[Name]> } = {
   },
   clients: {
     description: 'Lists the connections of clients and peers, the most active first.',
-    columns: ['PROTOCOL', 'KIND', 'ADDRESS', 'USER', 'AGE', 'FRAMES', 'BUFFERED', 'NAME'],
+    columns: ['PROTOCOL', 'KIND', 'ADDRESS', 'USER', 'KEY ID', 'AGE', 'FRAMES', 'BUFFERED', 'NAME'],
     rows: (nodes) => nodes.flatMap(({ node, clients }) => clients.map((it) => clientRow(node, it))),
     notes: (nodes) =>
       nodes

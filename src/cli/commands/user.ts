@@ -1,22 +1,33 @@
-/** `orlop user`: manages the users file. It needs no running node. */
+/** `orlop user`: manages the users file. Only the use of keys is asked of running nodes. */
 import { createInterface } from 'node:readline';
 import { Writable } from 'node:stream';
 import type { Document } from 'yaml';
-import { InputError } from '../../base/errors.js';
+import { parseDurationWithUnit } from '../../base/durations.js';
+import { InputError, messageOf } from '../../base/errors.js';
 import { systemRandom } from '../../base/random.js';
 import { didYouMean } from '../../base/suggestion.js';
 import { expandHome, readFile } from '../../config/readFile.js';
-import { createApiKey, hashApiKey, hashPassword } from '../../security/credentialHashing.js';
+import {
+  apiKeyId,
+  createApiKey,
+  hashApiKey,
+  hashPassword,
+} from '../../security/credentialHashing.js';
 import { USER_NAME, USER_NAME_RULE } from '../../security/names.js';
 import { roleNames } from '../../security/roles.js';
 import { MAX_KEYS, parseUsersFile, type User } from '../../security/usersFile.js';
+import { ApiKeyUsage } from '../apiKeyUsage.js';
+import { addConnectionFlags, type ConnectionFlags } from '../connectionFlags.js';
 import {
   append,
   type CliCommand,
   type Context,
   print,
+  printNegative,
   printResult,
+  reportOmissions,
   type Shell,
+  silentNodes,
   warn,
 } from '../context.js';
 import { formatTable } from '../table.js';
@@ -25,14 +36,20 @@ import { editUsersFile } from '../usersFileEditor.js';
 interface UserFlags {
   readonly usersFile?: string;
   readonly role?: string[];
+}
+
+interface RotateFlags extends UserFlags, ConnectionFlags {
   readonly retireOld?: boolean;
+  readonly force?: boolean;
+  readonly unusedFor: string;
 }
 
 const EXAMPLES = `
 Examples:
   orlop user add shop --role writer --users-file users.yaml > shop.key
   orlop user rotate shop --users-file users.yaml > shop.key    both keys are valid now
-  orlop user rotate shop --retire-old --users-file users.yaml  only the new one is
+  orlop user list --users-file users.yaml --url URL            when was each key last used?
+  orlop user rotate shop --retire-old --users-file users.yaml --url URL
   orlop user passwd alice --users-file users.yaml
 
 Running nodes apply the change within two seconds. Each node reads its own copy of the file.`;
@@ -58,6 +75,8 @@ function editUser(
     edit(document, user);
   });
 }
+
+const readUsers = (file: string) => parseUsersFile(readFile(file, 'users file'), file).users;
 
 function add(shell: Shell<UserFlags>, name: string): void {
   if (!USER_NAME.test(name)) throw new InputError(`invalid user name: ${USER_NAME_RULE}`);
@@ -85,17 +104,40 @@ function block(shell: Shell<UserFlags>, subject: string): void {
   });
 }
 
-function rotate(shell: Shell<UserFlags>, name: string): void {
+/** Says why it is not known to be safe to revoke a key, or returns undefined. */
+async function objectionTo(id: string, shell: Shell<RotateFlags>): Promise<string | undefined> {
+  const quietMs = parseDurationWithUnit(shell.flags.unusedFor);
+  try {
+    const usage = await ApiKeyUsage.fetch(shell);
+    if (usage === undefined) return 'may be in use: name the nodes to ask with --url or ORLOP_URL';
+    return usage.objectionTo(id, quietMs);
+  } catch (error) {
+    if (error instanceof InputError) throw error;
+    return `may be in use: ${messageOf(error)}`;
+  }
+}
+
+/** A user's oldest key is revoked by `--retire-old`, and by a new key that has no room. */
+async function rotate(shell: Shell<RotateFlags>, name: string): Promise<void> {
+  const file = fileOf(shell);
+  const revoked = readUsers(file).get(name)?.keys[MAX_KEYS - 1];
+  const id = revoked && apiKeyId(revoked);
+  const objection = id && !shell.flags.force && (await objectionTo(id, shell));
+  if (objection) {
+    const reason = `the old key ${id} of ${name} ${objection}; to revoke it anyway, pass --force`;
+    printNegative(shell, { refused: reason }, reason);
+    return;
+  }
   const key = shell.flags.retireOld ? undefined : createApiKey(systemRandom);
-  let hasRevoked = false;
-  editUser(name, fileOf(shell), (document, { keys }) => {
-    const kept = keys.slice(0, 1);
-    hasRevoked = key !== undefined && keys.length === MAX_KEYS;
+  editUser(name, file, (document, { keys }) => {
+    if (keys[MAX_KEYS - 1] !== revoked)
+      throw new InputError(`another command has changed the keys of ${name} meanwhile`);
+    const kept = keys.slice(0, MAX_KEYS - 1);
     const next = key === undefined ? kept : [hashApiKey(key), ...kept];
     document.setIn(['users', name, 'keys'], document.createNode(next));
   });
-  if (hasRevoked) warn(shell, `${name} had ${MAX_KEYS} keys; the older one is now revoked`);
-  if (key !== undefined) print(shell, key);
+  if (id !== undefined) warn(shell, `the old key ${id} of ${name} is revoked`);
+  printResult(shell, { key, revoked_id: id }, key);
 }
 
 /** Asks twice on a terminal, without echo. Otherwise reads the first line. */
@@ -131,23 +173,28 @@ async function passwd(shell: Shell<UserFlags>, name: string): Promise<void> {
   editUser(name, file, (document) => document.setIn(['users', name, 'password'], hash));
 }
 
-function list(shell: Shell<UserFlags>): void {
-  const file = fileOf(shell);
-  const { users } = parseUsersFile(readFile(file, 'users file'), file);
+async function list(shell: Shell<UserFlags & ConnectionFlags>): Promise<void> {
+  const users = readUsers(fileOf(shell));
+  const gaps: string[] = [];
+  const usage = await ApiKeyUsage.fetch(shell).catch((error) => {
+    if (error instanceof InputError) throw error;
+    return void gaps.push(`the use of the keys is not known: ${messageOf(error)}`);
+  });
   const rows = [...users].map(([name, { roles, keys, password, disabled }]) => {
-    return { name, roles, keys: keys.length, password: password !== undefined, disabled };
+    const api_keys = keys.map(apiKeyId).map((id) => usage?.of(id) ?? { id });
+    return { name, roles, keys: keys.length, password: password !== undefined, disabled, api_keys };
   });
-  const cells = rows.map(({ name, roles, keys, password, disabled }) => {
-    return [
-      name,
-      roles.join(','),
-      `${keys}`,
-      password ? 'yes' : 'no',
-      disabled ? 'disabled' : 'active',
-    ];
-  });
-  const heading = ['NAME', 'ROLES', 'KEYS', 'PASSWORD', 'STATE'];
+  const cells = rows.map(({ name, roles, keys, password, disabled, api_keys }) => [
+    name,
+    roles.join(','),
+    `${keys}`,
+    password ? 'yes' : 'no',
+    disabled ? 'disabled' : 'active',
+    api_keys.map(({ id }) => (usage ? `${id} ${usage.describe(id)}` : id)).join(', ') || '-',
+  ]);
+  const heading = ['NAME', 'ROLES', 'KEYS', 'PASSWORD', 'STATE', 'KEY IDS, NEWEST FIRST'];
   printResult(shell, rows, formatTable([heading, ...cells]));
+  reportOmissions(shell, [...gaps, ...silentNodes(usage?.report.unreachable ?? [])]);
 }
 
 /** A handler that edits the entry of the named user, which is at `path`. */
@@ -166,12 +213,16 @@ export function define(command: CliCommand): void {
   subcommand('add <name>', 'add a user and print its API key, which is shown only once')
     .requiredOption('--role <role>', 'a role; may be repeated', append)
     .handle(add);
-  subcommand('list', 'list the users').option('--json', 'print JSON').handle(list);
+  addConnectionFlags(
+    subcommand('list', 'list the users; with --url, also the use of their keys'),
+  ).handle(list);
   subcommand('passwd <name>', 'set a password, read from the terminal or standard input').handle(
     passwd,
   );
-  subcommand('rotate <name>', 'print a new API key; the previous one stays valid')
-    .option('--retire-old', 'create no key, but revoke the previous one')
+  addConnectionFlags(subcommand('rotate <name>', 'print a new API key; the previous stays valid'))
+    .option('--retire-old', 'create no key, but revoke the previous one, unless it is in use')
+    .option('--unused-for <time>', 'how long a key must have been unused to be revoked', '5m')
+    .option('--force', 'revoke a key without asking the nodes at --url whether it is in use')
     .handle(rotate);
   subcommand('disable <name>', 'refuse all credentials of a user and close its connections').handle(
     change((document, path) => document.setIn([...path, 'disabled'], 'true')),

@@ -142,6 +142,7 @@ const CLIENTS = tabOf({
     { title: 'Protocol', cell: (row) => row.protocol },
     { title: 'Address', cell: (row) => row.address },
     { title: 'User', cell: (row) => printable(row.user ?? '–', 40) },
+    { title: 'Key ID', cell: (row) => row.key_id ?? '–' },
     NODE,
     ...TRAFFIC,
     { title: 'Buffered', kind: 'number', cell: (row) => formatBytes(row.buffered_bytes) },

@@ -5,7 +5,7 @@
  */
 import type { ClientDescription } from '../../protocol/http/diagnostics.js';
 import { type Response, responseMessage } from '../../protocol/response.js';
-import { ClientPrincipal } from '../../security/clientPrincipal.js';
+import { apiKeyIdOf, ClientPrincipal } from '../../security/clientPrincipal.js';
 import type { Principal } from '../../security/principal.js';
 import type { KeyScope } from '../../security/roles.js';
 import type { Protocol } from '../requestStats/requestTable.js';
@@ -44,6 +44,7 @@ export function describeConnection(
     ...connection,
     age_ms: Math.round(connection.age_ms),
     user: principal instanceof ClientPrincipal ? principal.userName : null,
+    key_id: apiKeyIdOf(principal),
     kind: isPeer ? 'peer' : 'client',
     buffered_bytes: memoryBytes,
   };

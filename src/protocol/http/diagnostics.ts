@@ -62,6 +62,8 @@ export interface Diagnostics {
   readonly slowlog: Report<typeof schemas.SlowLog>;
   /** `total` counts all connections, of which `clients` has a limited number. */
   readonly clients: Report<typeof schemas.Clients>;
+  /** The use of each API key, the most recent first. */
+  readonly apikeys: Report<typeof schemas.ApiKeys>;
   /** The keys, memory and quota of each database, copies included. */
   readonly databases: Report<typeof schemas.Databases>;
   /** The most recent lines, the newest first; with `?since=TIME_MS` only later ones. */
@@ -80,5 +82,6 @@ export type SettingsOutcome = DocumentOf<typeof schemas.SettingsOutcome>;
 /** A key in JSON. Only the diagnostics truncate it. */
 export type JsonKey = Omit<Diagnostics['bigkeys']['keys'][number], 'bytes'>;
 export type OptionalKey = { readonly [Name in keyof JsonKey]?: JsonKey[Name] | undefined };
+export type ApiKeyUse = Diagnostics['apikeys']['keys'][number];
 export type HistorySample = Diagnostics['history']['samples'][number];
 export type ClientDescription = Diagnostics['clients']['clients'][number];

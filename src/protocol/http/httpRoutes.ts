@@ -76,6 +76,7 @@ const ROWS = {
   getDatabases: ['GET', '/v1/diagnostics/databases', 'stats', 'monitor', 'route'],
   getLiveRequests: ['GET', '/v1/diagnostics/requests', 'requests', 'monitor', 'route'],
   getClients: ['GET', '/v1/diagnostics/clients', 'clients', 'monitor', 'route'],
+  getApiKeys: ['GET', '/v1/diagnostics/apikeys', 'clients', 'monitor', 'route'],
   getLogs: ['GET', '/v1/diagnostics/logs', 'logs', 'monitor', 'route'],
   getSettings: ['GET', '/v1/diagnostics/config', 'config', 'monitor', 'route'],
   changeSettings: ['POST', '/v1/settings', 'change_config', 'admin', 'route'],

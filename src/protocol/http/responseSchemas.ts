@@ -215,9 +215,14 @@ export const TransactionResponse = z.object({
 
 export const Health = z.object({ status: z.literal('ok') });
 
+const keyId = string
+  .optional()
+  .describe('The id of the API key that the client has logged in with.');
+
 export const WhoAmI = z.object({
   // Null if the node has no authentication, or the client used the auth token.
   user: string.nullable(),
+  key_id: keyId,
   roles: strings,
   operations: strings.describe('The operations that the client may use for at least some keys.'),
   readable: listOf({ prefix: string, databases: z.array(int) })
@@ -425,12 +430,23 @@ export const Clients = byNode({
   clients: listOf({
     ...fields(string, 'name address'),
     user: string.nullable(),
+    key_id: keyId,
     kind: z.enum(['client', 'peer']),
     protocol: PROTOCOL,
     ...fields(number, 'age_ms frames buffered_bytes'),
     resp: string
       .optional()
       .describe('For a connection to the Redis port, its line in CLIENT LIST.'),
+  }),
+});
+
+export const ApiKeys = byNode({
+  since_ms: number.describe('The node knows of no use before this time, such as its start.'),
+  total: int.describe('The keys of its users file. The list may lack the least recently used.'),
+  keys: listOf({
+    id: string,
+    last_used_ms: number.nullable().describe('Its latest login or open connection, if any.'),
+    connections: int,
   }),
 });
 

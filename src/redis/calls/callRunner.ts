@@ -456,8 +456,8 @@ function mayRunInCore(frame: Uint8Array, at: number): boolean {
 
 function parseOrigin(json: Buffer | undefined): Origin | undefined {
   try {
-    const { user, address } = JSON.parse(String(json)) as Origin;
-    return { user: String(user), address: String(address) };
+    const { user, address, key_id } = JSON.parse(String(json)) as Origin;
+    return { user: String(user), address: String(address), key_id: key_id && String(key_id) };
   } catch {
     return undefined;
   }

@@ -163,6 +163,7 @@ export function adminRoutes(deps: RouteDeps) {
     getDatabases: diagnostic('databases'),
     getLiveRequests: get('getLiveRequests', parseMonitorRequest),
     getClients: diagnostic('clients'),
+    getApiKeys: diagnostic('apikeys'),
     getLogs: diagnostic('logs'),
     getSettings: diagnostic('config'),
     changeSettings: withJsonBody(deps, async (request, principal) => {

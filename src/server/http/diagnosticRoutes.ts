@@ -14,7 +14,12 @@ import type { WhoAmI } from '../../protocol/http/diagnostics.js';
 import { HTTP_ROUTES } from '../../protocol/http/httpRoutes.js';
 import { KEY_TYPES, kindOfKeyType } from '../../protocol/keyTypes.js';
 import { TYPE_EXPIRING_HASH } from '../../protocol/wire.js';
-import { ClientPrincipal, readableKeys, userOf } from '../../security/clientPrincipal.js';
+import {
+  apiKeyIdOf,
+  ClientPrincipal,
+  readableKeys,
+  userOf,
+} from '../../security/clientPrincipal.js';
 import type { Principal } from '../../security/principal.js';
 import { partsOf } from '../../security/roles.js';
 import type { ClusterView } from '../../topology/view.js';
@@ -40,6 +45,7 @@ export function whoAmIReply(principal: Principal, view: ClusterView): Reply {
     .map(([prefix, mask]) => ({ prefix, databases: databasesIn(mask) }));
   const body: WhoAmI = {
     user: client?.userName ?? null,
+    key_id: apiKeyIdOf(principal),
     roles: client?.privileges.roles ?? ['admin'],
     operations: [...new Set(permitted.map(({ name }) => name))],
     ...(!scope.hasAllKeys && { readable }),

@@ -430,6 +430,7 @@ const MONITORING = {
     query('database', 'Only requests for this database.', { type: 'integer' }),
   ),
   getClients: read('List connections', 'Clients', SCOPE),
+  getApiKeys: read('Get the last use of each API key', 'ApiKeys', SCOPE),
   getLogs: read('List recent log lines', 'Logs', SCOPE, SINCE),
 } satisfies Partial<Endpoints>;
 
