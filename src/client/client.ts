@@ -18,6 +18,7 @@ import type { CallOptions, ClientOptions } from './options.js';
 import type { Runtime } from './runtime.js';
 import { Shared } from './shared.js';
 import { StrongClient, type SubmitCall } from './strong.js';
+import { MEASUREMENTS, type Measurements } from './telemetry/measurements.js';
 import { View } from './view.js';
 import { Watcher, type WatchOptions } from './watch/watcher.js';
 
@@ -126,6 +127,11 @@ export class Client<V = unknown> extends Keyspace<V> {
    */
   close(options?: CloseOptions): Promise<void> {
     return this.#shared.close(Math.min(options?.drainMs ?? DEFAULT_DRAIN_MS, MAX_TIMER_MS));
+  }
+
+  /** For the exporters of metrics. */
+  get [MEASUREMENTS](): Measurements {
+    return this.#shared;
   }
 
   /** For adapters: `close` treats `work` as a pending call, and still accepts calls meanwhile. */

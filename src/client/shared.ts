@@ -19,6 +19,7 @@ import { type ClientOptions, resolveOptions } from './options.js';
 import { PubSubConnection } from './pubSub.js';
 import { Router } from './routing/router.js';
 import type { ClientContext, Runtime } from './runtime.js';
+import type { LatencyObserver } from './telemetry/measurements.js';
 import type { Tracer } from './telemetry/tracing.js';
 import { ChangeStreams } from './watch/changeStreams.js';
 
@@ -34,6 +35,7 @@ export class Shared {
   readonly changes: ChangeStreams;
   readonly nearCaches: NearCaches;
   readonly tracer: Tracer | undefined;
+  readonly latencyObservers: LatencyObserver[] = [];
   readonly lockDeps: LockDeps;
   readonly timers: SharedTimers;
   readonly held: HeldWrites;

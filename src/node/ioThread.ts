@@ -14,6 +14,7 @@ import { messageOf } from '../base/errors.js';
 import { systemRuntime } from '../base/runtime.js';
 import { sleep, systemTimers } from '../base/timers.js';
 import { deserializeClusterState } from '../cluster/sharedClusterState.js';
+import { runDelayReader } from '../metrics/runDelay.js';
 import { WalState } from '../persistence/wal/walState.js';
 import type { Limits } from '../pipeline/sessions/limits.js';
 import { SharedState } from '../pipeline/sharedState.js';
@@ -66,6 +67,7 @@ export class IoThread {
     this.#thread = new ServerThread({
       ...data,
       ...systemRuntime,
+      readRunDelayMs: runDelayReader(),
       callRunner: LAZY_CALL_RUNNER,
       store,
       lane: store.openLane(data.lane),

@@ -31,6 +31,7 @@ import { eventRingBytes } from '../config/processBudget.js';
 import { withSavedSettings } from '../config/savedSettings.js';
 import { shutdownTimeoutMs } from '../config/shutdownTimes.js';
 import { checkPlaintext } from '../config/tlsSettings.js';
+import { runDelayReader } from '../metrics/runDelay.js';
 import { diskQueue } from '../persistence/disk/writeBehind.js';
 import { limitsOf } from '../pipeline/sessions/limits.js';
 import { DRAINING, SERVING, SharedState } from '../pipeline/sharedState.js';
@@ -314,6 +315,7 @@ class RunningNode implements Node {
     checkResourceLimits(this.#config, limits, this.#log);
     return new ServerThread({
       ...systemRuntime,
+      readRunDelayMs: runDelayReader(),
       callRunner: LAZY_CALL_RUNNER,
       store: this.#parts.store,
       lane: this.#lane,

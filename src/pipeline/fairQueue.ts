@@ -18,6 +18,8 @@ export interface Turn {
   run(): void;
 }
 
+type OnTurn = (source: object, durationMs: number) => void;
+
 interface Share {
   /** In virtual milliseconds, like all times here that are not those of the clock. */
   finish: number;
@@ -44,13 +46,15 @@ export class FairQueue {
   readonly #clock: Clock;
   readonly #timers: Timers;
   readonly #schedule: () => void;
+  readonly #onTurn: OnTurn | undefined;
   readonly #waiting = new Set<Turn>();
   readonly #shares = new Map<string, Share>();
   #now = 0;
   #tickMs = 0;
   #pauses = 0;
 
-  constructor(clock: Clock, timers: Timers) {
+  constructor(clock: Clock, timers: Timers, onTurn?: OnTurn) {
+    this.#onTurn = onTurn;
     this.#clock = clock;
     this.#timers = timers;
     this.#schedule = coalesce(timers, () => {
@@ -126,6 +130,7 @@ export class FairQueue {
   }
 
   #record({ source }: Pick<Turn, 'source'>, share: Share, durationMs: number): void {
+    this.#onTurn?.(source, durationMs);
     this.#tickMs += durationMs;
     this.#now = Math.max(share.finish, this.#now);
     share.finish = this.#now + durationMs;

@@ -32,6 +32,7 @@ import type { EngineOptions } from './callRunner.js';
 import { Executor, type ExecutorDeps } from './executor.js';
 import { FairQueue } from './fairQueue.js';
 import { offerFrame } from './monitoring/monitoredFrames.js';
+import type { StageWait } from './monitoring/threadDelays.js';
 import { InboxRequests } from './requestStats/inboxRequests.js';
 import { CopyBuffer } from './requestStats/pendingRequests.js';
 import type { FailedRequest, RequestRecorder } from './requestStats/recorder.js';
@@ -45,7 +46,7 @@ import {
   type RecordedClient,
   type ResponseCallback,
 } from './sessions/localClient.js';
-import type { Session } from './sessions/session.js';
+import { Session } from './sessions/session.js';
 import { SessionMemory, type SessionMemoryLimits } from './sessions/sessionMemory.js';
 import type { TokenState } from './sessions/tokenState.js';
 import { COUNTER, increment, type ThreadCounters } from './sharedState.js';
@@ -118,7 +119,10 @@ export class Pipeline {
     this.memory = deps.budget && new SessionMemory(deps.budget, deps.timers, () => this.sessions);
     this.#work = deps.work ?? DEFAULT_WORK_LIMITS;
     this.engineOptions = { ...deps, work: this.#work };
-    this.turns = new FairQueue(deps.clock, deps.timers);
+    this.turns = new FairQueue(deps.clock, deps.timers, (source, durationMs) => {
+      const isClient = source instanceof Session && source.principal.kind !== 'node';
+      if (isClient) deps.recorder?.delays.onBlocked(durationMs, source);
+    });
     this.#store = deps.store;
     this.#maxValueBytes = deps.store.geometry.maxValueBytes;
     this.#counters = deps.counters;
@@ -297,9 +301,9 @@ export class Pipeline {
   confirmDirect(session: Session, database: number, done: Confirm): void {
     let left = this.#confirmingStages.length;
     let result: number = STATUS.OK;
-    const onConfirmed = (status: number): void => {
+    const onConfirmed: Confirm = (status, waitedFor) => {
       result ||= status;
-      if (--left === 0) done(result);
+      if (--left === 0) done(result, waitedFor);
     };
     for (const stage of this.#confirmingStages)
       stage.confirmDirect?.(session, database, onConfirmed);
@@ -336,6 +340,14 @@ export class Pipeline {
   /** Counts a client's request that has failed before it could be submitted. */
   recordFailure(protocol: Protocol, request: FailedRequest, status: number): void {
     this.#tracking?.recorder.countFailure(protocol, request, status);
+  }
+
+  /** A write to the data log has blocked the thread, and with it the responses of this tick. */
+  recordDiskStall(durationMs: number): void {
+    if (this.#tracking === undefined) return;
+    const { recorder, inbox } = this.#tracking;
+    recorder.delays.onBlocked(durationMs);
+    inbox.endMs = recorder.clock.monotonicMs();
   }
 
   recordLogin(protocol: Protocol, status: number): void {
@@ -376,7 +388,7 @@ export class Pipeline {
   call(
     principal: Principal,
     request: Uint8Array,
-    callback: (response: ResponseReader) => void,
+    callback: (response: ResponseReader, waitedFor?: StageWait) => void,
     tokenState?: TokenState,
     client?: RecordedClient,
     routesToMaster = false,
@@ -386,7 +398,7 @@ export class Pipeline {
       response.reset(responses);
       if (!response.next()) return;
       this.close(session);
-      callback(response);
+      callback(response, session.waitedFor);
     };
     const session = new FrameCall(principal, respond, client);
     session.tokenState = tokenState;
@@ -439,6 +451,7 @@ export class Pipeline {
    */
   relay(session: Session, responses: Uint8Array): void {
     session.relayedResponses = session.mayHaveNearCache ? refuseTaggedValues(responses) : responses;
+    session.waitedFor = 'peer';
     this.respond(session, session.relayedResponses);
     session.relayedResponses = undefined;
   }

@@ -1,4 +1,5 @@
 /** The interface between the request pipeline and the features that plug into it. */
+import type { StageWait } from './monitoring/threadDelays.js';
 import type { Session } from './sessions/session.js';
 
 /**
@@ -7,8 +8,11 @@ import type { Session } from './sessions/session.js';
  */
 export type Deliver = (session: Session, responses: Uint8Array, closeCode: number) => boolean;
 
-/** Ends a wait for writes. Unless `status` is OK, they were applied but may not survive. */
-export type Confirm = (status: number) => void;
+/**
+ * Ends a wait for writes. Unless `status` is OK, they were applied but may not survive. `waitedFor`
+ * is for the slow log, and is a peer by default.
+ */
+export type Confirm = (status: number, waitedFor?: StageWait) => void;
 
 /** The commands that a session may run in the core without passing a stage. */
 export const DIRECT = { none: 0, reads: 1, writes: 2, all: 3 } as const;

@@ -223,6 +223,7 @@ export class TierReads {
 
   #respond(session: Session, response: Response): void {
     encodeResponse(this.#response, response);
+    session.waitedFor = 'disk';
     this.#deps.executor.respond(session, this.#response.frame());
     this.#response.clear(KEEP_BYTES);
   }
@@ -255,6 +256,7 @@ export class TierReads {
     const wasFull = this.full;
     for (const { session, pending } of waiters) {
       this.#waiting--;
+      if (pending.blocking) session.waitedFor = 'disk';
       const wasHeld = this.holds(session);
       this.#addPendingBytes(session, -weightOf(pending));
       const isBelowLimit = wasHeld && !this.holds(session);

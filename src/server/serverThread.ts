@@ -108,6 +108,8 @@ export interface ServerThreadDeps extends Runtime, Pick<StagesDeps, 'callRunner'
    * sockets only while none of them is available, and answers only probes and monitoring.
    */
   readonly refusesClients?: boolean;
+  /** See `ThreadDelays`. */
+  readonly readRunDelayMs?: (() => number) | undefined;
   /** Replaces the WebSocket links to peers. */
   readonly makeLink?: LinkFactory;
   /** Called once, after an error that leaves this thread unable to serve. */
@@ -115,6 +117,8 @@ export interface ServerThreadDeps extends Runtime, Pick<StagesDeps, 'callRunner'
 }
 
 const DRAIN_POLL_MS = 10;
+/** The clock counts whole milliseconds, so even the shortest write may seem to take one. */
+const DISK_STALL_MS = 2;
 /** How often to check whether requests routed under the previous topology have executed. */
 const TOPOLOGY_POLL_MS = 2;
 /** Interval for closing data log files that have not been read recently. */
@@ -196,6 +200,7 @@ export class ServerThread implements ExchangeHost {
       clock,
       random: seededRandom(deps.random.below(2 ** 32)),
       slowlogThresholdMs: limits.slowlogThresholdMs,
+      readRunDelayMs: deps.readRunDelayMs,
       nextSlowLogId: () => sharedState.nextSlowLogId(),
     });
     this.pipeline = this.#createPipeline();
@@ -446,11 +451,14 @@ export class ServerThread implements ExchangeHost {
   #timeWrites(file: FileSink): FileSink {
     const { counters, clock } = this;
     const write: FileSink['write'] = (bytes, at, length, offset) => {
-      counters[COUNTER.logWriteStartMs] = clock.nowMs();
+      const startMs = clock.nowMs();
+      counters[COUNTER.logWriteStartMs] = startMs;
       try {
         return file.write(bytes, at, length, offset);
       } finally {
         counters[COUNTER.logWriteStartMs] = 0;
+        const durationMs = clock.nowMs() - startMs;
+        if (durationMs >= DISK_STALL_MS) this.pipeline.recordDiskStall(durationMs);
       }
     };
     return { ...file, write };

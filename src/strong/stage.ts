@@ -30,6 +30,7 @@ import {
   RESPONSE_STATUS_AT,
   SIZE_AT,
 } from '../protocol/wire.js';
+import type { ClusterView } from '../topology/view.js';
 import { validateWithAuthor, withAuthor } from './authors.js';
 import type { ConnectStrong, SubmitStrong } from './keyspace.js';
 import { withScope } from './scan.js';
@@ -37,6 +38,7 @@ import { withScope } from './scan.js';
 export interface StrongStageDeps {
   readonly connect: ConnectStrong;
   readonly timers: Timers;
+  readonly view?: Pick<ClusterView, 'topology'>;
   readonly maxPipelinedBytes: number;
   readonly isDraining?: (() => boolean) | undefined;
   /** Called for a client's scan whose pattern has exceeded the budget of work. */
@@ -203,8 +205,10 @@ export class StrongStage implements Stage {
   #onResponses(responses: Uint8Array<ArrayBuffer>): void {
     const view = new DataView(responses.buffer, responses.byteOffset, responses.length);
     const messages = new Map<Session, { parts: Uint8Array[]; bytes: number }>();
+    const hasPeers = (this.#deps.view?.topology?.target.members.length ?? 1) > 1;
     const send = (session: Session, parts: readonly Uint8Array[]): void => {
       messages.delete(session);
+      session.waitedFor = hasPeers ? 'peer' : 'disk';
       if (session.isOpen) session.send(Buffer.concat(parts));
     };
     for (let at = 0, end = 0; at < responses.length; at = end) {

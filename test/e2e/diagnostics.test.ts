@@ -377,9 +377,9 @@ it('the slow log has the wait for replicas', async () => {
   const entries = async (): Promise<string[]> => {
     await client.set('waits', '');
     const requests = (await diagnose('slowlog')).nodes.flatMap((node) => node.requests);
-    return requests.map(({ command, key, client }) => `${command} ${key} ${client}`);
+    return requests.map((it) => `${it.command} ${it.key} ${it.client} ${it.waited_for}`);
   };
-  await expect.poll(entries).toContain(`set waits ${CLIENT_NAME} 127.0.0.1`);
+  await expect.poll(entries).toContain(`set waits ${CLIENT_NAME} 127.0.0.1 peer`);
 });
 
 it('the slow log names quorum reads, strong keys and HTTP requests where they arrive', async () => {

@@ -179,7 +179,10 @@ it('counts for each namespace, and exports the counts', async () => {
   exportToPrometheus(own, promClient, registry);
   const observed: string[] = [];
   const callbacks: (() => unknown)[] = [];
-  const meter: Pick<Meter, 'createObservableCounter'> = {
+  const meter: Pick<Meter, 'createObservableCounter' | 'createHistogram'> = {
+    createHistogram: (name) => ({
+      record: (_, labels) => void observed.push(`${name} ${Object.values(labels ?? {})}`),
+    }),
     createObservableCounter: (name) => ({
       addCallback: (callback) => {
         const observe = (value: number, labels = {}): void =>
@@ -205,8 +208,14 @@ it('counts for each namespace, and exports the counts', async () => {
       'orlop_client_reads_total{cache_namespace="book",result="miss"} 3',
       'orlop_client_loads_total{cache_namespace="book",result="error"} 1',
       'orlop_client_errors_total{cache_namespace="book"} 1',
+      'orlop_client_request_duration_seconds_count{command="incr"} 1',
+      'orlop_client_request_duration_seconds_count{command="batch_get"} 1',
     ]),
   );
   for (const callback of callbacks) callback();
   expect(observed).toEqual(expect.arrayContaining(['orlop.client.reads book,miss 3']));
+  expect(observed).toContain('orlop.client.request.duration get');
+  const near = own.namespace('book', { nearCache: true });
+  await expect.poll(() => near.get(1).then(() => near.nearCache?.hits)).toBe(1);
+  expect(await registry.metrics()).toContain('near_cache_reads_total{result="hit"} 1\n');
 });

@@ -9,6 +9,7 @@ import type {
 } from '../../protocol/http/diagnostics.js';
 import { combineBigKeys, combineHotKeys, describeBigKeys } from '../../protocol/http/keyReports.js';
 import { HIDDEN_KEYS_NOTE } from '../../protocol/http/omissions.js';
+import { describeWait } from '../../protocol/http/waitCauses.js';
 import { addConnectionFlags, type ConnectionFlags, scopeOption } from '../connectionFlags.js';
 import {
   type CliCommand,
@@ -51,7 +52,8 @@ const estimate = (value: number): string => `~${Number(value.toPrecision(2))}`;
 function slowRow(node: string, request: Diagnostics['slowlog']['requests'][number]): Row {
   const { time_ms, duration_ms, protocol, command, batch, client } = request;
   const time = new Date(time_ms).toISOString();
-  const cells = [time, duration_ms, protocol, command, batch, client, keyCell(request)];
+  const wait = describeWait(request);
+  const cells = [time, duration_ms, wait, protocol, command, batch, client, keyCell(request)];
   return { rank: time_ms, node, cells };
 }
 
@@ -84,7 +86,7 @@ const VIEWS: { readonly [Name in Topic]: View<Diagnostics[Name]> } = {
   },
   slowlog: {
     description: 'Lists the latest requests that took at least the node’s --slowlog-threshold.',
-    columns: ['TIME', 'MS', 'PROTOCOL', 'COMMAND', 'BATCH', 'CLIENT', 'KEY'],
+    columns: ['TIME', 'MS', 'WAITED FOR', 'PROTOCOL', 'COMMAND', 'BATCH', 'CLIENT', 'KEY'],
     rows: (nodes) => nodes.flatMap(({ node, requests }) => requests.map((it) => slowRow(node, it))),
   },
   clients: {

@@ -3,11 +3,12 @@
  * the router.
  */
 import { onAbort } from '../../base/abort.js';
+import { MS_PER_S } from '../../base/durations.js';
 import { rejectOnThrow, withResolvers } from '../../base/promises.js';
 import type { Counters } from '../../loading/counters.js';
 import type { Key } from '../../protocol/apiTypes.js';
 import { signalOf } from '../../protocol/arguments.js';
-import { isRead, isReadModifyWrite, isWrite } from '../../protocol/commands.js';
+import { commandOf, isRead, isReadModifyWrite, isWrite } from '../../protocol/commands.js';
 import type { ConsistencyLevel } from '../../protocol/consistencyLevel.js';
 import { TimeoutError } from '../../protocol/errors.js';
 import type { Request } from '../../protocol/request.js';
@@ -148,7 +149,19 @@ export class Submitter {
     if (signal !== undefined) failOnAbort(sent, promise, signal);
     if (peer === undefined) router.submit(sent, nowMs);
     else router.submitTo(peer, sent, nowMs);
-    return isTraced ? tracer.call(request, promise, contact, this.#scope.database) : promise;
+    const kind = request.namespace === NAMESPACE_STRONG ? 'strong_' : '';
+    const result = this.#timed(promise, kind, request.opcode, nowMs);
+    return isTraced ? tracer.call(request, result, contact, this.#scope.database) : result;
+  }
+
+  /** Gives the call's duration to the exporters of metrics, whatever its outcome. */
+  #timed<T>(result: Promise<T>, kind: string, opcode: number, startMs: number): Promise<T> {
+    const { latencyObservers, context } = this.#shared;
+    if (latencyObservers.length === 0) return result;
+    return result.finally(() => {
+      const seconds = (context.clock.monotonicMs() - startMs) / MS_PER_S;
+      for (const observer of latencyObservers) observer(seconds, kind + commandOf(opcode)?.name);
+    });
   }
 
   /** Returns the call to send, or undefined if the view's near cache has answered it. */
@@ -192,10 +205,11 @@ export class Submitter {
     );
     if (signal !== undefined) failOnAbort(call, promise, signal);
     router.submit(call, nowMs);
+    const timed = this.#timed(promise, 'batch_', batch.opcode, nowMs);
     const result =
       nearCaches.isEmpty || batch.readOnly
-        ? promise
-        : promise.finally(nearCaches.beginWrite(database, batch.keys));
+        ? timed
+        : timed.finally(nearCaches.beginWrite(database, batch.keys));
     return isTraced ? tracer.batch(batch, result, contact, database) : result;
   }
 

@@ -1,4 +1,5 @@
 /** The near caches of a client and its namespaces. A write through any view invalidates all. */
+import { sumOf } from '../../base/sum.js';
 import type { Key } from '../../protocol/apiTypes.js';
 import { InvalidArgumentError } from '../../protocol/errors.js';
 import type { Request } from '../../protocol/request.js';
@@ -16,6 +17,8 @@ export class NearCaches {
   readonly #router: Router;
   readonly #changes: ChangeStreams;
   readonly #watches: Watches;
+  readonly #caches: NearCache[] = [];
+  #hits = 0;
   /** By database. */
   readonly #indexes: (CacheIndex | undefined)[] = [];
 
@@ -35,6 +38,13 @@ export class NearCaches {
     return this.#indexes.length === 0;
   }
 
+  /** The counts of all caches. A hit of a tagged entry may be revoked, but these never fall. */
+  get reads(): { hit: number; miss: number } {
+    const sum = (name: 'hits' | 'misses'): number => sumOf(this.#caches, (it) => it.stats[name]);
+    this.#hits = Math.max(this.#hits, sum('hits'));
+    return { hit: this.#hits, miss: sum('misses') };
+  }
+
   /** Views with one database and prefix share a cache. Throws if their limits differ. */
   open(database: number, settings: NearCacheSettings): NearCache {
     this.#indexes[database] ??= new CacheIndex();
@@ -49,6 +59,7 @@ export class NearCaches {
     this.#router.session?.activate();
     const cache = new NearCache(settings, database, this.#router, this.#changes, this.#watches);
     index.add(cache);
+    this.#caches.push(cache);
     return cache;
   }
 

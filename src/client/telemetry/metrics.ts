@@ -1,26 +1,39 @@
 /**
- * Exports the counts of a client and its namespaces. The application passes its own OpenTelemetry
+ * Exports the counts and the latency of a client. The application passes its own OpenTelemetry
  * meter or prom-client module, so the client depends on neither. Both read the counts when they
- * collect, so a call pays nothing for them.
+ * collect, so a call pays only for the histogram, and only once that is exported.
  */
 import type { NamespaceStats } from '../../loading/counters.js';
 import { InvalidArgumentError } from '../../protocol/errors.js';
 import type { Client } from '../client.js';
+import { MEASUREMENTS } from './measurements.js';
 
 type Labels = Record<string, string>;
-type StatsSource = Pick<Client, 'statsByNamespace'>;
+type StatsSource = Pick<Client, 'statsByNamespace' | typeof MEASUREMENTS>;
 
 interface Metric {
   readonly name: string;
   readonly unit: string;
   readonly prometheusName: string;
   readonly description: string;
-  /** The values for one namespace, by the label `result`, which is left out if it is ''. */
-  readonly valuesOf: (stats: NamespaceStats) => Record<string, number>;
+  /** Each set of labels, with its values by the label `result`. That is left out if it is ''. */
+  readonly read: (client: StatsSource) => (readonly [Labels, Record<string, number>])[];
 }
 
 /** In Kubernetes, Prometheus gives every series a label `namespace` of its own. */
 const NAMESPACE_LABEL = 'cache_namespace';
+
+const LATENCY = {
+  name: 'orlop.client.request.duration',
+  prometheusName: 'orlop_client_request_duration_seconds',
+  description: 'The time from a call to its result or failure, without hits of the near cache.',
+  buckets: [0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 10],
+};
+
+function byNamespace(valuesOf: (stats: NamespaceStats) => Record<string, number>): Metric['read'] {
+  return ({ statsByNamespace }) =>
+    Array.from(statsByNamespace, ([name, stats]) => [{ [NAMESPACE_LABEL]: name }, valuesOf(stats)]);
+}
 
 const METRICS: readonly Metric[] = [
   {
@@ -28,28 +41,35 @@ const METRICS: readonly Metric[] = [
     unit: '{key}',
     prometheusName: 'orlop_client_reads_total',
     description: 'Keys that were read, by what was found.',
-    valuesOf: ({ hits, misses, stale }) => ({ hit: hits, miss: misses, stale }),
+    read: byNamespace(({ hits, misses, stale }) => ({ hit: hits, miss: misses, stale })),
   },
   {
     name: 'orlop.client.loads',
     unit: '{call}',
     prometheusName: 'orlop_client_loads_total',
     description: 'Calls of a loader that have ended.',
-    valuesOf: ({ loads, loadErrors }) => ({ ok: loads - loadErrors, error: loadErrors }),
+    read: byNamespace(({ loads, loadErrors }) => ({ ok: loads - loadErrors, error: loadErrors })),
   },
   {
     name: 'orlop.client.load.time',
     unit: 's',
     prometheusName: 'orlop_client_load_seconds_total',
     description: 'The time that the calls of loaders took.',
-    valuesOf: ({ loadMs }) => ({ '': loadMs / 1000 }),
+    read: byNamespace(({ loadMs }) => ({ '': loadMs / 1000 })),
   },
   {
     name: 'orlop.client.errors',
     unit: '{request}',
     prometheusName: 'orlop_client_errors_total',
     description: 'Requests to the cache that failed.',
-    valuesOf: ({ errors }) => ({ '': errors }),
+    read: byNamespace(({ errors }) => ({ '': errors })),
+  },
+  {
+    name: 'orlop.client.near_cache.reads',
+    unit: '{key}',
+    prometheusName: 'orlop_client_near_cache_reads_total',
+    description: 'Reads that a near cache could hold, by whether it has answered them.',
+    read: (client) => [[{}, client[MEASUREMENTS].nearCaches.reads]],
   },
 ];
 
@@ -58,15 +78,14 @@ function collect(
   metric: Metric,
   report: (value: number, labels: Labels) => void,
 ): void {
-  for (const [name, stats] of client.statsByNamespace) {
-    const labels = { [NAMESPACE_LABEL]: name };
-    for (const [result, value] of Object.entries(metric.valuesOf(stats)))
+  for (const [labels, values] of metric.read(client)) {
+    for (const [result, value] of Object.entries(values))
       report(value, result === '' ? labels : { ...labels, result });
   }
 }
 
 function checkArguments(client: StatsSource, method: unknown, expected: string): void {
-  if (!(client?.statsByNamespace instanceof Map) || typeof method !== 'function')
+  if (client?.[MEASUREMENTS] === undefined || typeof method !== 'function')
     throw new InvalidArgumentError(`pass the result of connect(), and ${expected}`);
 }
 
@@ -78,6 +97,10 @@ export interface MeterLike {
   ): {
     addCallback(callback: (result: { observe(value: number, labels: Labels): void }) => void): void;
   };
+  createHistogram(
+    name: string,
+    options: { description: string; unit: string; advice: { explicitBucketBoundaries: number[] } },
+  ): { record(value: number, labels: Labels): void };
 }
 
 /** Reports the counts of `client` and all of its namespaces, also later ones, to `meter`. */
@@ -91,6 +114,12 @@ export function exportToOpenTelemetry(client: StatsSource, meter: MeterLike): vo
         collect(client, metric, (value, labels) => result.observe(value, labels)),
       );
   }
+  const { name, description, buckets } = LATENCY;
+  const advice = { explicitBucketBoundaries: buckets };
+  const histogram = meter.createHistogram(name, { description, unit: 's', advice });
+  client[MEASUREMENTS].latencyObservers.push((seconds, command) =>
+    histogram.record(seconds, { command }),
+  );
 }
 
 interface PromCounter {
@@ -108,6 +137,13 @@ export interface PromClientLike<Registry> {
     registers: Registry[];
     collect(): void;
   }) => PromCounter;
+  readonly Histogram: new (options: {
+    name: string;
+    help: string;
+    labelNames: string[];
+    registers: Registry[];
+    buckets: number[];
+  }) => { observe(labels: Labels, value: number): void };
 }
 
 /**
@@ -132,4 +168,14 @@ export function exportToPrometheus<Registry>(
       },
     });
   }
+  const histogram = new promClient.Histogram({
+    name: LATENCY.prometheusName,
+    help: LATENCY.description,
+    labelNames: ['command'],
+    registers: [registry],
+    buckets: LATENCY.buckets,
+  });
+  client[MEASUREMENTS].latencyObservers.push((seconds, command) =>
+    histogram.observe({ command }, seconds),
+  );
 }

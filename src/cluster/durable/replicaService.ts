@@ -244,7 +244,7 @@ export class ReplicaService implements Service {
   #append(claim: number, batch: Batch, respond: Respond): void {
     const { pipeline } = this.#deps;
     applyEntries(pipeline, this.#logs, claim, batch, (status) => {
-      if (status === STATUS.OK) pipeline.whenLogged(respond);
+      if (status === STATUS.OK) pipeline.whenLogged((status) => respond(status));
       else respond(status);
     });
   }

@@ -5,6 +5,7 @@ import type {
   OptionalKey,
 } from '../../protocol/http/diagnostics.js';
 import { combineBigKeys, combineHotKeys, describeBigKeys } from '../../protocol/http/keyReports.js';
+import { describeWait } from '../../protocol/http/waitCauses.js';
 import { useDenial } from '../api/permissions.js';
 import {
   estimated,
@@ -117,6 +118,7 @@ const SLOW_REQUESTS = tabOf({
     { title: 'Protocol', cell: (row) => row.protocol },
     { title: 'Batch', kind: 'number', cell: (row) => formatCount(row.batch) },
     { title: 'Duration', kind: 'number', cell: (row) => formatMilliseconds(row.duration_ms) },
+    { title: 'Waited for', cell: (row) => printable(describeWait(row), 60) },
   ],
 });
 

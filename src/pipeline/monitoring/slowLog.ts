@@ -5,10 +5,11 @@
 import type { Clock } from '../../base/clock.js';
 import type { SeriesName } from '../requestStats/requestTable.js';
 import type { SampledKey } from './sampledKey.js';
+import type { Wait } from './threadDelays.js';
 
 export const SLOW_LOG_ENTRIES = 128;
 
-export interface SlowRequest extends Partial<SampledKey> {
+export interface SlowRequest extends Partial<SampledKey>, Partial<Wait> {
   /** Counts the entries of all the node's threads, from 0. */
   readonly id: number;
   readonly time_ms: number;
@@ -49,7 +50,7 @@ export class SlowLog {
   add(
     { protocol, command }: SeriesName,
     durationMs: number,
-    details: Pick<SlowRequest, 'client' | 'batch' | 'key' | 'strong'>,
+    details: Pick<SlowRequest, 'client' | 'batch' | 'key' | 'strong'> & Wait,
   ): void {
     const times = { time_ms: this.#clock.nowMs(), duration_ms: Math.floor(durationMs) };
     this.#entries.push({ id: this.#nextId(), ...times, protocol, command, ...details });

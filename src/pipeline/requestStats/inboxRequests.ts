@@ -49,6 +49,7 @@ export class InboxRequests {
   /** Call before the request stages, and `copyArriving` after them. */
   onArrival(client: InboxClient, frame: Uint8Array, arrivalMs: number): void {
     this.copyArriving();
+    this.#recorder.delays.onArrival(arrivalMs);
     this.#arriving = frame;
     this.#arrivingClient = client;
     this.#arrivingMs = arrivalMs;

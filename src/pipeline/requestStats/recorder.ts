@@ -5,6 +5,7 @@
  * themselves:
  *
  *   const arrivalMs = recorder.clock.monotonicMs();           // once for all that a read returned
+ *   recorder.delays.onArrival(arrivalMs);
  *   const weight = recorder.hotKeys.weigh(bytes, arrivalMs);  // once for them too; mostly 0
  *   if (weight > 0 && recorder.hotKeys.picks()) recorder.hotKeys.add(…);
  *   …
@@ -25,6 +26,7 @@ import type { MessageSummary } from '../../store/lane.js';
 import { HotKeys } from '../monitoring/hotKeys.js';
 import { type ConvertToJson, RequestMonitor } from '../monitoring/requestMonitor.js';
 import { SlowLog } from '../monitoring/slowLog.js';
+import { ThreadDelays } from '../monitoring/threadDelays.js';
 import { NativeSeries } from './nativeSeries.js';
 import {
   NO_DATABASE,
@@ -81,11 +83,14 @@ export interface RecorderDeps {
   readonly slowlogThresholdMs?: number | undefined;
   readonly nextSlowLogId: () => number;
   readonly convertToJson?: ConvertToJson;
+  /** See `ThreadDelays`. */
+  readonly readRunDelayMs?: (() => number) | undefined;
 }
 
 export class RequestRecorder {
   readonly clock: Clock;
   readonly slowLog: SlowLog;
+  readonly delays: ThreadDelays;
   readonly hotKeys: HotKeys;
   readonly monitor: RequestMonitor;
   /** See `RequestIndex`. */
@@ -102,6 +107,7 @@ export class RequestRecorder {
       slowlogThresholdMs ?? Number.POSITIVE_INFINITY,
       nextSlowLogId,
     );
+    this.delays = new ThreadDelays(clock, deps.readRunDelayMs);
     this.hotKeys = new HotKeys(clock, random);
     this.monitor = new RequestMonitor(clock, random, deps.convertToJson);
     this.hashSeed = random.below(2 ** 32);

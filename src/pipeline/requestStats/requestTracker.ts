@@ -39,6 +39,7 @@ import {
 } from '../../protocol/wire.js';
 import type { MessageSummary } from '../../store/lane.js';
 import { type SampledKey, sampledKey } from '../monitoring/sampledKey.js';
+import type { StageWait } from '../monitoring/threadDelays.js';
 import type { InboxClient, InboxRequests } from './inboxRequests.js';
 import type { NativeSeries } from './nativeSeries.js';
 import { type CopiedFrame, type CopyBuffer, PendingRequests } from './pendingRequests.js';
@@ -123,7 +124,10 @@ export interface TrackerDeps {
   readonly inbox: InboxRequests;
 }
 
-type Tracked = InboxClient['session'] & { readonly label: string };
+type Tracked = InboxClient['session'] & {
+  readonly label: string;
+  waitedFor: StageWait | undefined;
+};
 
 export class RequestTracker implements InboxClient {
   readonly session: Tracked;
@@ -160,8 +164,9 @@ export class RequestTracker implements InboxClient {
     const isFromCore = message === inbox.message;
     const nowMs = isFromCore ? inbox.endMs : clock.monotonicMs();
     const weight = hotKeys.weigh(message.length, nowMs);
-    if (isFromCore && weight === 0 && this.#recordAll(inbox.summary, nowMs)) return;
-    this.#recordEach(message, nowMs, weight);
+    const isRecorded = isFromCore && weight === 0 && this.#recordAll(inbox.summary, nowMs);
+    if (!isRecorded) this.#recordEach(message, nowMs, weight);
+    this.session.waitedFor = undefined;
   }
 
   /** Counts the requests that will get no response. */
@@ -289,8 +294,10 @@ export class RequestTracker implements InboxClient {
 
   #logSlowest({ series, durationMs, frame, at }: SlowCandidate): void {
     request.moveTo(frame, at);
+    const { slowLog, delays } = this.#recorder;
     const details = { client: this.session.label, batch: this.#slowCount, ...request.key };
-    this.#recorder.slowLog.add(series, durationMs, details);
+    const wait = delays.causeOf(frame.arrivalMs, this.session, true);
+    slowLog.add(series, durationMs, { ...details, ...wait });
     this.#slowest = undefined;
     this.#slowCount = 0;
   }

@@ -8,6 +8,7 @@ import { type Response, responseMessage } from '../../protocol/response.js';
 import { apiKeyIdOf, ClientPrincipal } from '../../security/clientPrincipal.js';
 import type { Principal } from '../../security/principal.js';
 import type { KeyScope } from '../../security/roles.js';
+import type { StageWait } from '../monitoring/threadDelays.js';
 import type { Protocol } from '../requestStats/requestTable.js';
 import type { RequestTracker } from '../requestStats/requestTracker.js';
 import { FrameQueue } from './frameQueue.js';
@@ -98,6 +99,8 @@ export abstract class Session {
   writesDurably = false;
   /** The message that `Pipeline.relay` is passing through the stages. */
   relayedResponses: Uint8Array | undefined;
+  /** For the slow log: set just before responses that have waited, and cleared when recorded. */
+  waitedFor: StageWait | undefined;
   /** Bytes of responses that wait for replica acknowledgements or for an fsync. */
   heldBytes = 0;
   /** Bytes reserved for requests that wait for other nodes. */

@@ -99,6 +99,7 @@ export class Durability implements Stage {
   constructor(deps: DurabilityDeps) {
     this.#deps = deps;
     this.#held = new HoldQueue(deps.maxHeldBytes, deps.deliver);
+    this.#held.waitsFor = 'disk';
     this.#feeds = deps.store.openAllFeeds();
     this.#ownFeeds = deps.store.openFeeds(deps.lane.index);
     this.#commitSoon = coalesceBurst(deps, () => {
@@ -236,7 +237,7 @@ export class Durability implements Stage {
       const status = this.#resultOf(first);
       if (status === undefined) return;
       this.#callbacks.shift();
-      first.done(status);
+      first.done(status, 'disk');
     }
   }
 }

@@ -10,6 +10,7 @@
 import { STATUS } from '../../protocol/status.js';
 import { STREAM } from '../../security/principal.js';
 import { cacheRecordsOf, type FeedReader } from '../../store/feedReader.js';
+import type { StageWait } from '../monitoring/threadDelays.js';
 import type { Session } from '../sessions/session.js';
 import type { Confirm, Stage } from '../stage.js';
 import { type Held, type HoldDeps, HoldQueue } from './holdQueue.js';
@@ -60,7 +61,7 @@ export class HandOver implements Stage {
 
   #createWait(): { readonly wait: Wait; readonly done: Confirm } {
     const wait: Wait = { sinks: 0, status: STATUS.OK, callbacks: [] };
-    return { wait, done: (status) => this.#onFlushed(wait, status) };
+    return { wait, done: (status, cause) => this.#onFlushed(wait, status, cause) };
   }
 
   /** Returns false if answers to this thread's writes have to wait for `whenHandedOver`. */
@@ -79,7 +80,7 @@ export class HandOver implements Stage {
   #beginWait(): void {
     const { wait, done } = this.#next;
     if (this.#latest !== undefined) wait.sinks++;
-    this.#latest?.callbacks.push(() => done(STATUS.OK));
+    this.#latest?.callbacks.push((_, cause) => done(STATUS.OK, cause));
     this.#latest = wait;
     this.#next = this.#createWait();
   }
@@ -104,11 +105,12 @@ export class HandOver implements Stage {
     for (const sink of this.#deps.sinks) sink.stop?.();
   }
 
-  #onFlushed(wait: Wait, result: number): void {
+  #onFlushed(wait: Wait, result: number, cause: StageWait = 'peer'): void {
     wait.status ||= result;
     if (--wait.sinks > 0) return;
     if (this.#latest === wait) this.#latest = undefined;
-    for (const callback of wait.callbacks.splice(0)) callback(wait.status);
+    for (const callback of wait.callbacks.splice(0)) callback(wait.status, cause);
+    this.#held.waitsFor = cause;
     this.#held.release(({ wait: awaited, responses }) => {
       if (awaited === undefined) return responses;
       if (awaited.sinks > 0) return undefined;

@@ -5,6 +5,7 @@
  */
 
 import { invariant } from '../../base/invariant.js';
+import type { StageWait } from '../monitoring/threadDelays.js';
 import type { Session } from '../sessions/session.js';
 import type { Deliver } from '../stage.js';
 
@@ -26,6 +27,8 @@ export interface HoldDeps {
 const sizeOf = ({ responses }: Held): number => responses.length + 1;
 
 export class HoldQueue<T extends Held> {
+  /** What the slow log names as the cause for the responses that are released next. */
+  waitsFor: StageWait = 'peer';
   readonly #maxHeldBytes: number;
   readonly #deliver: Deliver;
   readonly #counts = new WeakMap<Session, number>();
@@ -103,6 +106,7 @@ export class HoldQueue<T extends Held> {
     session.heldBytes -= sizeOf(entry);
     invariant(session.heldBytes >= 0, 'a held response is released once');
     if (!session.isOpen) return;
+    session.waitedFor = this.waitsFor;
     if (this.#deliver(session, responses, entry.closeCode)) session.pause();
     else if (session.isPaused && !this.holds(session)) session.resumeIfWritable();
   }

@@ -63,7 +63,7 @@ export class LogSink implements WriteSink {
       const status = isWritten ? STATUS.OK : walState.writeFailure;
       if (status === undefined) break;
       waiters.shift();
-      first.done(status);
+      first.done(status, 'disk');
     }
     this.#isWatching = false;
     if (waiters.length > 0) this.#watch(progress);

@@ -9,6 +9,7 @@ import { KEY_TYPES } from '../keyTypes.js';
 import { REMOTE_STATES } from '../remoteStates.js';
 import { VALUE_ENCODINGS } from '../typedValue.js';
 import { CURVE_STATES } from './hitRatioCurve.js';
+import { WAIT_CAUSES, type WaitCause } from './waitCauses.js';
 
 type DeepReadonly<T> = T extends object ? { readonly [Key in keyof T]: DeepReadonly<T[Key]> } : T;
 
@@ -404,6 +405,11 @@ export const SlowLog = byNode({
     // The slow requests that were answered together with this one, including itself.
     batch: int,
     client: string,
+    waited_for: z
+      .enum(Object.keys(WAIT_CAUSES) as WaitCause[])
+      .optional()
+      .describe('The main cause. With `none`, the thread was at work.'),
+    other_client: string.optional().describe('The client whose commands it has waited for most.'),
   }),
 });
 

@@ -9,8 +9,10 @@
  */
 
 import { IdTable } from '../../base/idTable.js';
+import type { StageWait } from '../../pipeline/monitoring/threadDelays.js';
 import type { RequestRecorder } from '../../pipeline/requestStats/recorder.js';
 import { OUTCOME, type Outcome } from '../../pipeline/requestStats/requestTable.js';
+import type { Session } from '../../pipeline/sessions/session.js';
 import { COUNTER, increment, type ThreadCounters } from '../../pipeline/sharedState.js';
 import { errorCodeOf } from '../../protocol/resp/errorCodes.js';
 import { replyEnd } from '../../protocol/resp/replyBounds.js';
@@ -34,13 +36,18 @@ const BYTES_PER_WORK = 32;
 
 const databaseOf = (tag: number): number => (tag >> TAG.DATABASE_SHIFT) & TAG.DATABASE_MASK;
 
+interface RecordedConnection {
+  readonly label: string;
+  readonly session?: Session;
+}
+
 export class CommandRecorder {
   /** All that have begun, or that the core has served. */
   commands = 0;
   readonly #table: CommandSeries;
   readonly #recorder: RequestRecorder;
   readonly #counters: ThreadCounters;
-  readonly #client: { readonly label: string };
+  readonly #client: RecordedConnection;
   /** Two rings by sequence number, with `#length` replies that are unsent from `#first` on. */
   #tags = new Int32Array(INITIAL_SLOTS);
   #arrivalsMs = new Float64Array(INITIAL_SLOTS);
@@ -60,8 +67,10 @@ export class CommandRecorder {
   /** `pop` would free the array's memory each time. */
   #servedLength = 0;
   #servedSinceMs = 0;
+  /** The arrival of the latest commands that are in the slow log. */
+  #loggedMs = Number.NaN;
 
-  constructor(table: CommandSeries, counters: ThreadCounters, client: { readonly label: string }) {
+  constructor(table: CommandSeries, counters: ThreadCounters, client: RecordedConnection) {
     this.#table = table;
     this.#recorder = table.recorder;
     this.#counters = counters;
@@ -70,7 +79,7 @@ export class CommandRecorder {
 
   /** The name of the latest command. */
   get name(): string {
-    return this.#table.commandAt(this.#tag & TAG.INDEX_MASK).command;
+    return this.latest.command;
   }
 
   /** The time of the latest input on the monotonic clock, or 0. */
@@ -94,6 +103,7 @@ export class CommandRecorder {
   /** Commands count as having arrived with the latest input before they reserve their reply. */
   onInput(): void {
     this.#readMs = this.#recorder.clock.monotonicMs();
+    this.#recorder.delays.onArrival(this.#readMs);
   }
 
   /** `selected` is the connection's database. */
@@ -322,6 +332,7 @@ export class CommandRecorder {
       if (this.#recorder.slowLog.isSlow(nowMs - arrivalMs)) slow += to - from;
     }
     if (slow > 0) this.#logSlow(nowMs, end, slow);
+    if (this.#client.session !== undefined) this.#client.session.waitedFor = undefined;
     this.#candidates.dropBefore(end);
     this.#first = end;
     this.#length = unsent;
@@ -339,7 +350,7 @@ export class CommandRecorder {
 
   /** Logs the costliest of the slow commands before `end`, or else the first, without its key. */
   #logSlow(nowMs: number, end: number, batch: number): void {
-    const { slowLog } = this.#recorder;
+    const { slowLog, delays } = this.#recorder;
     const isSlow = (at: number): boolean => slowLog.isSlow(nowMs - this.#arrivalAt(at));
     const costliest = this.#candidates.costliest((place) => place < end && isSlow(place));
     let at = costliest?.place ?? this.#first;
@@ -347,7 +358,30 @@ export class CommandRecorder {
       at++;
     const details = { client: this.#client.label, batch, ...costliest?.key };
     const command = this.#table.commandAt(this.#tagAt(at) & TAG.INDEX_MASK);
-    slowLog.add(command, nowMs - this.#arrivalAt(at), details);
+    const { session } = this.#client;
+    this.#loggedMs = this.#arrivalAt(at);
+    const durationMs = nowMs - this.#loggedMs;
+    const wait = delays.causeOf(this.#loggedMs, session ?? this.#client, true);
+    slowLog.add(command, durationMs, { ...details, ...wait });
+    // A command that the core serves takes no turn, so only this shows it to those that it delays.
+    if (wait.waited_for === 'none' && !command.isCheap && session !== undefined)
+      delays.onBlocked(durationMs, session);
+  }
+
+  /** The latest command, for `onConfirmed`. */
+  get latest(): RecordedCommand {
+    return this.#table.commandAt(this.#tag & TAG.INDEX_MASK);
+  }
+
+  /** Replies that `onSent` has counted were withheld until now, for the writes of `command`. */
+  onConfirmed(command: RecordedCommand, arrivalMs: number, waitedFor: StageWait = 'peer'): void {
+    const { clock, slowLog, delays } = this.#recorder;
+    const durationMs = clock.monotonicMs() - arrivalMs;
+    if (!slowLog.isSlow(durationMs) || arrivalMs === this.#loggedMs) return;
+    this.#loggedMs = arrivalMs;
+    const { label } = this.#client;
+    const wait = delays.causeOf(arrivalMs, { label, waitedFor }, false);
+    slowLog.add(command, durationMs, { client: label, batch: 1, ...wait });
   }
 
   /** Commands whose replies are unsent count as canceled, although they may still run. */

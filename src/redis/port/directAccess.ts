@@ -131,7 +131,10 @@ export class DirectAccess implements ServeOptions {
   /** As in Redis, a disk's failure is an error reply, and any other unknown outcome a close. */
   #releaser(output: Withheld): Confirm {
     const client = this.#client;
-    return (status) => {
+    const { recorder } = client.replies;
+    const { latest, readMs } = recorder;
+    return (status, waitedFor) => {
+      recorder.onConfirmed(latest, readMs, waitedFor);
       if (status === STATUS.DISK_FULL || status === STATUS.DISK_FAILED)
         client.replies.fail(output, statusErrorText(status));
       else if (status !== STATUS.OK) return client.destroy();

@@ -102,6 +102,15 @@ async function metricsReply({ handleAdmin }: RouteDeps, query: string): Promise<
   return { status: 200, headers: [['content-type', contentType]], body };
 }
 
+function settingsRoute(deps: RouteDeps): RouteHandler {
+  return withJsonBody(deps, async (request, principal) => {
+    const origin = originOf(principal);
+    const result = await deps.handleAdmin('changeSettings', { request, origin });
+    const isComplete = result.nodes.every(({ outcome }) => outcome === 'changed');
+    return jsonReply(isComplete ? 200 : 207, result);
+  });
+}
+
 export function adminRoutes(deps: RouteDeps) {
   const { handleAdmin, pipeline } = deps;
   const handler =
@@ -166,10 +175,6 @@ export function adminRoutes(deps: RouteDeps) {
     getApiKeys: diagnostic('apikeys'),
     getLogs: diagnostic('logs'),
     getSettings: diagnostic('config'),
-    changeSettings: withJsonBody(deps, async (request, principal) => {
-      const result = await handleAdmin('changeSettings', { request, origin: originOf(principal) });
-      const isComplete = result.nodes.every(({ outcome }) => outcome === 'changed');
-      return jsonReply(isComplete ? 200 : 207, result);
-    }),
+    changeSettings: settingsRoute(deps),
   } satisfies Partial<RouteHandlers>;
 }

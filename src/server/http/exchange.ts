@@ -1,3 +1,4 @@
+import type { Session } from '../../pipeline/sessions/session.js';
 import type { HttpRoute, RouteId } from '../../protocol/http/httpRoutes.js';
 import type { Principal } from '../../security/principal.js';
 import type { RemoteEndpoint } from '../../security/remoteEndpoint.js';
@@ -70,6 +71,8 @@ export interface Arrival {
   principal: Principal;
   /** It waits for a lock or a lease, so its duration is no latency. */
   isWait?: boolean;
+  /** That of the session which has run it. */
+  waitedFor: Session['waitedFor'];
 }
 
 /** One HTTP request and its reply. */

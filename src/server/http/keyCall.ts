@@ -8,6 +8,7 @@ import { DATABASE_RULE, isDatabase, storedKey } from '../../base/databases.js';
 import { SharedPool } from '../../base/sharedPool.js';
 import { withoutCharge } from '../../base/workBudget.js';
 import { InlineBudget, NEEDS_TURN, runCostly } from '../../pipeline/budgetedTask.js';
+import type { StageWait } from '../../pipeline/monitoring/threadDelays.js';
 import { type Limits, routesToMaster } from '../../pipeline/sessions/limits.js';
 import { labelOf } from '../../pipeline/sessions/session.js';
 import { TokenState } from '../../pipeline/sessions/tokenState.js';
@@ -216,9 +217,13 @@ export class KeyCall implements RoutedRequest {
       const frame = writer.frame();
       pipeline.showToMonitor(this, frame);
       const toMaster = this.routesToMaster;
+      const onResponse = (response: ResponseReader, waitedFor?: StageWait): void => {
+        if (waitedFor && exchange.arrival) exchange.arrival.waitedFor = waitedFor;
+        respond(response);
+      };
       const cancel = waits
         ? awaitLease(this.deps, this, frame, respond)
-        : pipeline.call(principal, frame, respond, tokenState, undefined, toMaster);
+        : pipeline.call(principal, frame, onResponse, tokenState, undefined, toMaster);
       writer.clear(KEEP_BYTES);
       exchange.onAborted(cancel);
     });

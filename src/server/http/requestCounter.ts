@@ -74,7 +74,9 @@ export class RequestCounter {
     const counted = route && COUNTED_ROUTES.get(route);
     if (counted === undefined) return;
     const arrivalMs = this.#recorder.clock.monotonicMs();
-    exchange.arrival = { route: counted.route, arrivalMs, principal: UNAUTHENTICATED };
+    this.#recorder.delays.onArrival(arrivalMs);
+    const principal = UNAUTHENTICATED;
+    exchange.arrival = { route: counted.route, arrivalMs, principal, waitedFor: undefined };
     exchange.onAborted(() => {
       if (exchange.arrival !== undefined && !counted.isBatch)
         this.#seriesOf(counted).count(databaseOf(exchange, counted), OUTCOME.canceled);
@@ -96,10 +98,10 @@ export class RequestCounter {
     const { arrival } = exchange;
     if (arrival === undefined) return;
     exchange.arrival = undefined;
-    const { route, arrivalMs, principal } = arrival;
+    const { route, arrivalMs, principal, waitedFor } = arrival;
     const counted = COUNTED_ROUTES.get(route) as CountedRoute;
     if (counted.isBatch && reply.status === 200) return;
-    const { clock, slowLog, hotKeys } = this.#recorder;
+    const { clock, slowLog, delays, hotKeys } = this.#recorder;
     const series = this.#seriesOf(counted);
     const isAccess = !isInspection(exchange, counted.route);
     const outcome = outcomeOf(statusOf(reply), counted.opcode === OP_GET && isAccess);
@@ -110,8 +112,10 @@ export class RequestCounter {
     // A client without a login must not fill the diagnostics with keys of its choice.
     if (principal === UNAUTHENTICATED) return;
     if (slowLog.isSlow(durationMs)) {
-      const details = { client: labelOf(principal), batch: 1, ...keyOf(exchange, counted) };
-      slowLog.add(series, durationMs, details);
+      const label = labelOf(principal);
+      const details = { client: label, batch: 1, ...keyOf(exchange, counted) };
+      const wait = delays.causeOf(arrivalMs, { label, waitedFor }, false);
+      slowLog.add(series, durationMs, { ...details, ...wait });
     }
     const weight = isAccess ? hotKeys.weigh(0, arrivalMs + durationMs) : 0;
     const key = weight > 0 && hotKeys.picks() ? keyOf(exchange, counted) : undefined;

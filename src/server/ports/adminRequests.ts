@@ -27,17 +27,21 @@ export async function scanPage(
   request: ScanPageRequest,
 ): Promise<KeyPage> {
   const arrivalMs = host.clock.monotonicMs();
+  host.recorder.delays.onArrival(arrivalMs);
   const { database = 0 } = request;
   host.recorder.monitor.offerScan({ protocol, label }, database);
   try {
     authorize(host, principal, 'scanKeys');
     const page = await host.handleAdmin('scanKeys', keyListRequest(request, principal));
-    const { slowLog } = host.recorder;
+    const { slowLog, delays } = host.recorder;
     const series = host.recorder.native(protocol).of(OP_SCAN);
     const durationMs = host.clock.monotonicMs() - arrivalMs;
     series.count(database, OUTCOME.ok);
     series.time(durationMs);
-    if (slowLog.isSlow(durationMs)) slowLog.add(series, durationMs, { client: label, batch: 1 });
+    if (slowLog.isSlow(durationMs)) {
+      const wait = delays.causeOf(arrivalMs, { label }, false);
+      slowLog.add(series, durationMs, { client: label, batch: 1, ...wait });
+    }
     return page;
   } catch (error) {
     const status = error instanceof StatusError ? error.status : STATUS.INTERNAL;
