@@ -13,6 +13,7 @@ export function inputSteps(receivedBytes: number): number {
 }
 
 interface Handle {
+  readonly fd?: number;
   readonly writeQueueSize?: number;
   readonly bytesWritten?: number;
   /** The TCP handle beneath that of TLS. */
@@ -30,6 +31,11 @@ export function unwrittenBytes(socket: Socket): number {
 /** The bytes that the kernel has taken from the stream, also of a write that is not complete. */
 export function writtenBytes(socket: Socket): number {
   return (tcpHandleOf(socket)?.bytesWritten ?? 0) - unwrittenBytes(socket);
+}
+
+/** The descriptor of the socket, or of the one beneath its TLS; -1 if there is none. */
+export function tcpDescriptorOf(socket: Socket): number {
+  return tcpHandleOf(socket)?.fd ?? -1;
 }
 
 function tcpHandleOf(socket: Socket): Handle | undefined {

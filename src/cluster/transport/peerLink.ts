@@ -74,7 +74,7 @@ export interface Link {
   /** A number that changes while the kernel takes buffered bytes. */
   readonly writtenBytes?: number;
   /**
-   * Returns true if the kernel has every frame that was sent. Otherwise it calls back once that is
+   * Returns true if the kernel has transmitted every frame. Otherwise it calls back once that is
    * so, in the order of the calls, or never if the connection ends first.
    */
   whenSent?(done: () => void): boolean;
@@ -280,7 +280,7 @@ export class PeerLink implements Link {
     this.failed = false;
     this.#keyRejected = false;
     this.#retries = 0;
-    const writer = new TrackedWriter(stream);
+    const writer = new TrackedWriter(stream, this.#deps.timers);
     this.#writer = writer;
     // Masking protects proxies from chosen bytes (RFC 6455, 10.3), which encryption already does
     // beyond loopback. Without compression, `ws` queues nothing that these writes could overtake.

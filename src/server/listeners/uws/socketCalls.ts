@@ -1,5 +1,6 @@
 /** The system calls that inspect a socket by its descriptor. They need koffi. */
 import { loadNativeFunction } from '../../../base/ffi.js';
+import { TcpInfo } from '../../../sockets/tcpInfo.js';
 import { MAX_HEADER_BYTES } from '../../http/exchange.js';
 
 /** The same on Linux and macOS. `recv` does not wait, because Node accepts non-blocking sockets. */
@@ -8,10 +9,7 @@ const MSG_PEEK = 2;
 const IPV4_SOCKADDR_BYTES = 16;
 const IPV6_SOCKADDR_BYTES = 28;
 
-/** Those of Linux. `tcp_info` is read up to its field `tcpi_bytes_received`. */
-const IPPROTO_TCP = 6;
-const TCP_INFO = 11;
-const BYTES_RECEIVED_AT = 128;
+/** That of Linux. */
 const FIONREAD = 0x541b;
 
 export interface SocketCalls {
@@ -27,19 +25,13 @@ export interface SocketCalls {
 }
 
 function loadReadBytes(): SocketCalls['readBytes'] {
-  const getsockopt = loadNativeFunction(
-    'int getsockopt(int socket, int level, int name, void *value, void *length)',
-  );
   const ioctl = loadNativeFunction('int ioctl(int socket, unsigned long request, void *value)');
-  if (process.platform !== 'linux' || !getsockopt || !ioctl) return () => 0;
-  const info = new BigUint64Array(BYTES_RECEIVED_AT / 8 + 1);
+  const info = new TcpInfo();
   const word = new Int32Array(1);
   return (descriptor) => {
-    word[0] = info.byteLength;
-    if (getsockopt(descriptor, IPPROTO_TCP, TCP_INFO, info, word) !== 0) return 0;
     // Bytes that arrive between the two calls make the result too low, and never too high.
-    if (ioctl(descriptor, FIONREAD, word) !== 0) return 0;
-    return Number(info[BYTES_RECEIVED_AT / 8]) - word[0];
+    if (!info.read(descriptor) || ioctl?.(descriptor, FIONREAD, word) !== 0) return 0;
+    return info.receivedBytes - (word[0] as number);
   };
 }
 
