@@ -148,6 +148,7 @@ export { endStoring } from "./redis/commit";
 export {
   finishAll, pauseAll, redoCommit, releaseAll, takeStep, validateAll,
 } from "./redis/arenaCommit";
+export { setRecordLimits } from "./commands/streamedRecord";
 export * from "./exec/attach";
 export * from "./exec/backupCalls";
 export { BATCH_SIZE } from "./exec/batch";

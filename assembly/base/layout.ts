@@ -370,6 +370,8 @@ export const L_SAMPLE_HITS: u32 = 760;
 export const L_SAMPLE_MISSES: u32 = 764;
 /** Scratch for decimal text. */
 export const L_TEXT: u32 = 768;
+/** The header and two fields of the request for a record: see `streamedRecord.ts`. */
+export const L_RECORD_REQUEST: u32 = 920;
 /** The keys with a TTL, an i32 for each database: see `quota.ts`. */
 export const L_EXPIRING_KEYS: u32 = 960;
 /** The current batch: 64 request slots, see `slot.ts`. */

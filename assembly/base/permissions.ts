@@ -21,6 +21,8 @@ export const PERMISSION_PEER: u32 = 1 << 9;
 export const PERMISSION_STREAM: u32 = 1 << 10;
 /** Marks the links of a remote cluster. Those that are no stream bring copies of its hot keys. */
 export const PERMISSION_REMOTE: u32 = 1 << 11;
+/** Marks a stream whose frames have the records of a feed in place of requests. */
+export const PERMISSION_RECORDS: u32 = 1 << 12;
 export const PERMISSIONS_PEER: u32 = PERMISSIONS_ALL | PERMISSION_PEER;
 
 /** Whether `permissions` (one bit per command) allow `command`. */

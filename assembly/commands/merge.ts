@@ -12,7 +12,7 @@ import { H_UNDELIVERED_UNTIL, storedBytesMax, tierMinBytes } from "../base/layou
 import { PERMISSION_REMOTE, PERMISSION_STREAM } from "../base/permissions";
 import {
   FLAG_BASE, FLAG_CURSOR, FLAG_DIGEST, FLAG_EDIT_RECORD, FLAG_LOCATION, FLAG_NO_VALUE, FLAG_RANK,
-  FLAG_TOMBSTONE, FLAG_VERSION, STATUS_BAD_REQUEST, STATUS_EXISTS, STATUS_OK,
+  FLAG_TOMBSTONE, FLAG_VERSION, STATUS_BAD_REQUEST, STATUS_BUSY, STATUS_EXISTS, STATUS_OK,
   STATUS_VERSION_MISMATCH,
 } from "../base/wire";
 import { isBeyondHorizon } from "../memory/expiryHorizon";
@@ -38,7 +38,7 @@ import { RECORD_PURGE, prepareRemoval, publishRecord, setTiedVersion } from "../
 import { mergeEdit } from "./edit";
 import { awaitValue } from "./pendingReads";
 import {
-  expiryMs, field, fieldOrZero, has, keyAt, keyLength, kind, valueAt, valueLength,
+  expiryMs, field, fieldOrZero, has, isOfRecord, keyAt, keyLength, kind, valueAt, valueLength,
 } from "./request";
 import { DEFERRED, finishWith, scratchAt } from "./response";
 import { dropBuild } from "./stepwiseBuild";
@@ -70,7 +70,9 @@ export function merge(hash: u64): u32 {
     if (present != 0 && isTieWithStub(version, tombstone, present)) {
       // A record with a disk location is the one that the stub already points at. A batch cannot
       // wait for the disk, and its master gives each version only one value.
-      return has(FLAG_LOCATION) || isApplyingBatch ? respondSuperseded() : awaitValue(present);
+      if (has(FLAG_LOCATION) || isApplyingBatch) return respondSuperseded();
+      // The host reads the disk only for a request, as which the peer will send its record again.
+      return isOfRecord() ? finishWith(COUNTER_MERGE_ERROR, STATUS_BUSY) : awaitValue(present);
     }
     if (present != 0 && !isNewer(version, tombstone, present)) return respondSuperseded();
     if (mayHaveBuild) {

@@ -1,5 +1,5 @@
 /** Accessors for the current request. `execute` has already checked its framing. */
-import { VERSION_COUNTER_BITS } from "../base/layout";
+import { L_RECORD_REQUEST, VERSION_COUNTER_BITS, laneAt } from "../base/layout";
 import {
   FIELD_BYTES, FIELD_FLAGS, FLAG_EXPIRY, FLAG_TTL, FLAG_VERSION, REQUEST_HEADER_BYTES,
 } from "../base/wire";
@@ -118,6 +118,21 @@ export function readRequest(at: u32): void {
   keyLength = keyLengthOf(at);
   valueAt = keyAt + keyLength;
   valueLength = at + requestSize(at) - valueAt;
+}
+
+/** Like `readRequest`, for a request whose key and value do not follow its fields. */
+@inline
+export function readDetachedRequest(at: u32, dataAt: u32, length: u32): void {
+  readRequest(at);
+  keyAt = dataAt;
+  valueAt = dataAt + keyLength;
+  valueLength = length;
+}
+
+/** Whether the current request stands for a record of a peer (`streamedRecord.ts`). */
+@inline
+export function isOfRecord(): bool {
+  return requestAt == laneAt + L_RECORD_REQUEST;
 }
 
 @inline

@@ -10,7 +10,7 @@ import { outboxAt_, outboxBytes_ } from "../base/layout";
 import {
   FIELD_BYTES, FLAG_PEEK, FLAG_WITH_EXPIRY, MESSAGE_BYTES_MAX, OP_GET, RESPONSE_CURSOR,
   RESPONSE_EXPIRY, RESPONSE_HAS_VALUE, RESPONSE_HEADER_BYTES, RESPONSE_TAGGED, RESPONSE_TTL,
-  RESPONSE_VERSION, STATUS_OK, STATUS_TOO_LARGE, TYPE_TAGGED,
+  RESPONSE_VERSION, STATUS_EXISTS, STATUS_OK, STATUS_TOO_LARGE, TYPE_TAGGED,
 } from "../base/wire";
 import { itemExpiryMs, itemKind, itemVersion, renewedDigest } from "../memory/item";
 import { copyValue, valueLength } from "../memory/itemStatus";
@@ -21,7 +21,7 @@ import {
 import { headDigest, isOversized } from "../memory/treeNode";
 import { nowMs } from "../memory/version";
 import { clearSummary } from "./messageSummary";
-import { has, opcode, requestId } from "./request";
+import { has, isOfRecord, opcode, requestId } from "./request";
 
 /* The outcomes of running a command. */
 /** The command ran and wrote its response. */
@@ -168,9 +168,10 @@ export function respondStatus(status: u32): u32 {
   return DONE;
 }
 
-/** Responds with `status` alone, and counts that in `counter`. */
+/** Responds with `status` alone, unless a record has been merged, and counts that in `counter`. */
 export function finishWith(counter: u32, status: u32): u32 {
   count(counter);
+  if (isOfRecord() && (status == STATUS_OK || status == STATUS_EXISTS)) return DONE;
   return respondStatus(status);
 }
 

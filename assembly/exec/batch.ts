@@ -6,7 +6,7 @@
  * Each link of a chain that has to be followed stalls the whole batch. Prefetching the memory for
  * new items, or only the first line of a bucket, gains nothing, and batches of 32 are no faster.
  */
-import { L_BATCH, laneAt, policy } from "../base/layout";
+import { L_BATCH, RECORD_HEADER_BYTES, laneAt, policy } from "../base/layout";
 import { POLICY_S3FIFO, POLICY_TINYLFU } from "../base/policyKind";
 import { OP_GET, OP_MERGE, OP_SET, REQUEST_HEADER_BYTES } from "../base/wire";
 import { hashKey } from "../memory/hash";
@@ -20,6 +20,7 @@ import { ghostBucketOf } from "../policy/ghost";
 import { sketchBlock } from "../policy/sketch";
 import { hasKey } from "../commands/dispatch";
 import { keyLengthOf, keyOffsetOf, opcodeAt, requestSize } from "../commands/request";
+import { isWholeRecord, recordKeyLength } from "../commands/streamedRecord";
 import { fastPathOpcode } from "./fastPath";
 import {
   BATCH_SLOT_BYTES, SLOT_BUCKET, SLOT_ENTRY, SLOT_FAST_OPCODE, SLOT_FRAME, SLOT_FREE, SLOT_HASH,
@@ -72,6 +73,24 @@ export function decodeInto(slot: u32, frame: u32, at: u32, end: u32): u32 {
   store<u8>(slot, select<u32>(STRIDE_ITEM, STRIDE_HEADER, op == OP_GET), SLOT_STRIDE);
   store<u8>(slot, fastPathOpcode(at, frame), SLOT_FAST_OPCODE);
   return at + size;
+}
+
+/** Like `decodeInto`, for the record of a peer. */
+@inline
+export function decodeRecordInto(slot: u32, frame: u32, at: u32, end: u32): u32 {
+  store<u32>(slot, at);
+  store<u32>(slot, frame, SLOT_FRAME);
+  if (!isWholeRecord(at, end - at)) return markMalformed(slot, end);
+  store<u32>(slot, at + RECORD_HEADER_BYTES, SLOT_KEY);
+  store<u16>(slot, recordKeyLength(at), SLOT_KEY_LENGTH);
+  store<u8>(slot, STRIDE_HEADER, SLOT_STRIDE);
+  store<u8>(slot, OP_MERGE, SLOT_FAST_OPCODE);
+  return at + load<u32>(at);
+}
+
+@inline
+export function isRecord(slot: u32): bool {
+  return load<u8>(slot, SLOT_FAST_OPCODE) == OP_MERGE;
 }
 
 @inline
@@ -195,7 +214,7 @@ function prefetchForAbsentKey(slot: u32): u64 {
   if (policy == POLICY_TINYLFU) {
     target = sketchBlock(hash);
   } else if (policy == POLICY_S3FIFO) {
-    const op = opcodeAt(load<u32>(slot));
+    const op = isRecord(slot) ? OP_MERGE : opcodeAt(load<u32>(slot));
     if (op == OP_SET || op == OP_MERGE) target = ghostBucketOf(hash);
   }
   store<u32>(slot, target, SLOT_ITEM);

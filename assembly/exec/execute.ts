@@ -15,13 +15,15 @@
  * that finds no memory is deferred to the next call, along with the rest of its frame.
  */
 import { COUNTER_BUSY, COUNTER_UNKNOWN, count } from "../base/counters";
-import { FRAME_ARRIVAL, FRAME_HEADER_BYTES, FRAME_PERMISSIONS, frameEnd } from "../base/frame";
+import {
+  FRAME_ARRIVAL, FRAME_HEADER_BYTES, FRAME_PERMISSIONS, frameEnd, hasRecords,
+} from "../base/frame";
 import { alignUp, inboxAt_ } from "../base/layout";
 import { refreshReadOnlyStatus } from "../base/readOnly";
 import {
   BUSY_AFTER_MS, CLOSE_MALFORMED, FLAG_IF_ABSENT, FLAG_INSPECT, FLAG_RETURN_OLD, OP_CLEAR, OP_GET,
-  OP_SCAN, OP_SET, STATUS_BAD_REQUEST, STATUS_BUSY, STATUS_NOT_FOUND, STATUS_VERSION_MISMATCH,
-  TYPE_MASK,
+  OP_MERGE, OP_SCAN, OP_SET, STATUS_BAD_REQUEST, STATUS_BUSY, STATUS_NOT_FOUND, STATUS_OK,
+  STATUS_VERSION_MISMATCH, TYPE_MASK,
 } from "../base/wire";
 import { chargeBudget, isBudgetSpent, resetBudget } from "../base/workBudget";
 import { sealFull } from "../memory/allocator";
@@ -48,11 +50,13 @@ import {
   DONE as COMMAND_DONE, HELD, LOCKED, ON_DISK, UNFINISHED, closeMessage, currentMessage, openOutbox,
   outboxFull, requestClose, respondTo, setConnection, takeStatus,
 } from "../commands/response";
+import { readRecord } from "../commands/streamedRecord";
 import { TURN_HELD, TURN_LATER, heldKeys, mayBeHeld, takeTurn } from "../commands/tagCheck";
 import {
-  BATCH_SIZE, decodeInto, hashBatch, isMalformed, prefetchBatch, slotAt, slotIndex,
+  BATCH_SIZE, decodeInto, decodeRecordInto, hashBatch, isMalformed, isRecord, prefetchBatch, slotAt,
+  slotIndex,
 } from "./batch";
-import { runFastGets, runFastSets } from "./fastPath";
+import { runFastGets, runFastRecords, runFastSets } from "./fastPath";
 import {
   BATCH_SLOT_BYTES, SLOT_ENTRY, SLOT_FAST_OPCODE, SLOT_FRAME, SLOT_HASH, freeEntryOf,
 } from "./slot";
@@ -183,7 +187,9 @@ function decodeBatch(inboxEnd: u32): u32 {
       end = frameEnd(frame);
       continue;
     }
-    at = decodeInto(slot, frame, at, end);
+    at = hasRecords(frame)
+      ? decodeRecordInto(slot, frame, at, end)
+      : decodeInto(slot, frame, at, end);
     slot += BATCH_SLOT_BYTES;
   }
   return slotIndex(slot);
@@ -214,14 +220,15 @@ function runBatch(n: u32): u32 {
 function runFastPath(slot: u32, end: u32): u32 {
   const op = u32(load<u8>(slot, SLOT_FAST_OPCODE));
   if (op == OP_GET) return runFastGets(slot, end);
-  const next = op == OP_SET ? runFastSets(slot, end) : slot;
+  const next = op == OP_SET ? runFastSets(slot, end)
+    : op == OP_MERGE ? runFastRecords(slot, end) : slot;
   if (next != slot) stalledSinceMs = 0;
   return next;
 }
 
 /** Whether the request may have to follow one that the host holds (`tagCheck.ts`). */
 function mayBeBehindHeld(slot: u32): bool {
-  if (isMalformed(slot)) return false;
+  if (isMalformed(slot) || isRecord(slot)) return false;
   const op = opcodeAt(load<u32>(slot));
   return op == OP_SCAN || op == OP_CLEAR || mayBeHeld(load<u64>(slot, SLOT_HASH));
 }
@@ -244,9 +251,15 @@ function runSlot(slot: u32): bool {
     rejectMalformed(at, frameEnd(frame) - at);
     return true;
   }
-  readRequest(at);
+  let op = OP_MERGE;
+  if (isRecord(slot)) {
+    const status = readRecord(at);
+    if (status != STATUS_OK) return reject(op, status) == COMMAND_DONE;
+  } else {
+    readRequest(at);
+    op = opcodeAt(at);
+  }
   setLookupHint(load<u32>(slot, SLOT_ENTRY), freeEntryOf(slot));
-  const op = opcodeAt(at);
   const arrivalMs = load<u32>(frame, FRAME_ARRIVAL);
   takeStatus();
   const outcome = dispatch(

@@ -1,9 +1,9 @@
 /**
  * The fast path for GETs and unconditional SETs with short keys and inline values, which make up
- * most cache traffic.
+ * most cache traffic, and for the records that such SETs leave for the peers.
  *
  * `dispatch.ts` handles these too, but its generality costs a dozen calls and fifty branches, more
- * than the cache misses. The two loops here only recognize the common case, from the decoded header
+ * than the cache misses. The loops here only recognize the common case, from the decoded header
  * and the entry found by prefetching. They never reject, wait or retry: the first doubtful request
  * falls back to `dispatch.ts`, so both paths give the same responses.
  *
@@ -13,21 +13,23 @@
  * to `ITEM_SPECIAL_FLAGS`.
  */
 import { copyBytes, difference } from "../base/bytes";
-import { COUNTER_GET_MISS, COUNTER_GET_OK, COUNTER_SET_OK, count } from "../base/counters";
+import {
+  COUNTER_GET_MISS, COUNTER_GET_OK, COUNTER_MERGE_OK, COUNTER_SET_OK, count,
+} from "../base/counters";
 import { databaseOf } from "../base/database";
 import { FRAME_ARRIVAL, FRAME_PERMISSIONS } from "../base/frame";
 import { itemsMax, valueBytesMax } from "../base/layout";
-import { COMMAND_GET, COMMAND_SET, authorize } from "../base/permissions";
+import { COMMAND_GET, COMMAND_SET, PERMISSION_PEER, authorize } from "../base/permissions";
 import {
   followingDatabases, isFollowing, readOnlyDatabases, readOnlyStatus,
 } from "../base/readOnly";
 import {
-  FLAG_TTL, FLAG_WITH_META, OP_GET, OP_SET, REQUEST_HEADER_BYTES, RESPONSE_HAS_VALUE,
+  FLAG_TTL, FLAG_WITH_META, OP_GET, OP_MERGE, OP_SET, REQUEST_HEADER_BYTES, RESPONSE_HAS_VALUE,
   STATUS_NOT_FOUND, STATUS_OK,
 } from "../base/wire";
 import {
-  ITEM_HEADER_BYTES, ITEM_SHORT_KEY_MAX, ITEM_SPECIAL_FLAGS, STATE_LIVE, STATE_PENDING, itemFlags,
-  itemKind, shortKeyLength, shortValueLength,
+  ITEM_HEADER_BYTES, ITEM_MERGED, ITEM_SHORT_KEY_MAX, ITEM_SPECIAL_FLAGS, STATE_LIVE, STATE_PENDING,
+  itemFlags, itemKind, itemVersion, shortKeyLength, shortValueLength,
 } from "../memory/item";
 import { isCleared, isExpiredByClock, isHidden } from "../memory/itemStatus";
 import { sampleHit, sampleMiss, sampleWrite } from "../memory/keySample";
@@ -35,11 +37,17 @@ import { hasMasterLease } from "../memory/masterLease";
 import { isLargeCollection } from "../memory/packed";
 import { buildSimpleItem, simpleLengthMax } from "../memory/pendingItem";
 import { mayExceedQuota } from "../memory/quota";
-import { nowMs, readFloor, versionAfter, versionOfInsert } from "../memory/version";
+import {
+  VERSION_MAX, clearVersion, nowMs, readFloor, recordIssued, versionAfter, versionOfInsert,
+} from "../memory/version";
 import { newStamp } from "../table/changeStamp";
 import { accountSimpleReplace } from "../table/entry";
 import { EVENTS_ALL, hasEvents } from "../table/events";
-import { publishRecord } from "../table/feed";
+import { evictionWatermark } from "../table/evictionWatermark";
+import {
+  RECORD_ENCODING, RECORD_EXPIRY, RECORD_KIND, RECORD_PUT, RECORD_VALUE_LENGTH, RECORD_VERSION,
+  publishRecord, setOrigin,
+} from "../table/feed";
 import { isLocked, lockOf, tryAnnounce, withdraw } from "../table/keyLocks";
 import {
   entryItem, entryOf, find, isCommitted, loadEntry, setLookupHint, swapEntry, wasAbsent,
@@ -50,12 +58,13 @@ import {
 import { KIND_MAX, isPastDeadline } from "../commands/dispatch";
 import { summarize, summarizeMiss } from "../commands/messageSummary";
 import {
-  deadlineAt, flagsAt, idAt, isValidTtl, keyLengthOf, kindAt, opcodeAt, readRequest,
+  TTL_MS_MAX, deadlineAt, flagsAt, idAt, isValidTtl, keyLengthOf, kindAt, opcodeAt, readRequest,
   requestSize, simpleOpcodeAt,
 } from "../commands/request";
 import {
   currentMessage, outboxFull, respondTo, respondValue, respondWrite, setConnection,
 } from "../commands/response";
+import { checkRecord } from "../commands/streamedRecord";
 import { WRITTEN, abortWrite, checkFits, prepare, publish } from "../commands/write";
 import {
   BATCH_SLOT_BYTES, SLOT_ENTRY, SLOT_FAST_OPCODE, SLOT_FRAME, SLOT_HASH, SLOT_KEY, SLOT_KEY_LENGTH,
@@ -168,10 +177,54 @@ export function runFastSets(slot: u32, end: u32): u32 {
   return slot;
 }
 
-/** Overwrites the entry at `hint`; returns the new item, or 0 to fall back. */
+/** Merges consecutive records of a peer from `slot` on; returns the next slot. */
+export function runFastRecords(slot: u32, end: u32): u32 {
+  const lengthMax = fastLengthMax();
+  if (lengthMax < 0) return slot;
+  setOrigin(PERMISSION_PEER);
+  do {
+    if (load<u8>(slot, SLOT_FAST_OPCODE) != OP_MERGE) break;
+    const at = load<u32>(slot);
+    const keyAt = load<u32>(slot, SLOT_KEY);
+    const keyLength = u32(load<u16>(slot, SLOT_KEY_LENGTH));
+    const length = load<u32>(at, RECORD_VALUE_LENGTH);
+    const kind = u32(load<u8>(at, RECORD_ENCODING));
+    const version = load<u64>(at, RECORD_VERSION);
+    const expiryMs = load<u64>(at, RECORD_EXPIRY);
+    if (load<u8>(at, RECORD_KIND) != RECORD_PUT) break;
+    if (keyLength - 1 >= ITEM_SHORT_KEY_MAX) break;
+    if (length > u32(lengthMax)) break;
+    if (kind > KIND_MAX) break;
+    if (version <= clearVersion) break;
+    if (version > VERSION_MAX) break;
+    if (expiryMs > nowMs + TTL_MS_MAX) break;
+    if (checkRecord(at) != STATUS_OK) break;
+    if (mayExceedQuota(keyAt, keyLength, length)) break;
+    const hash = load<u64>(slot, SLOT_HASH);
+    if (!tryAnnounce(lockOf(hash))) break;
+    const hint = load<u32>(slot, SLOT_ENTRY);
+    if (hint == 0 && version <= evictionWatermark(hash, keyAt, keyLength)) break;
+    const item = hint != 0
+      ? overwrite(hash, hint, keyAt, keyLength, length, kind, expiryMs, version)
+      : insert(slot, keyAt, keyLength, length, kind, expiryMs, version);
+    if (item == 0) break;
+    sampleWrite(hash, keyAt, keyLength, item);
+    count(COUNTER_MERGE_OK);
+    slot += BATCH_SLOT_BYTES;
+  } while (slot != end);
+  withdraw();
+  setOrigin(0);
+  return slot;
+}
+
+/**
+ * Overwrites the entry at `hint`; returns the new item, or 0 to fall back. `merged` is the version
+ * of a peer's record, or 0 for a new write.
+ */
 @inline
 export function overwrite(
   hash: u64, hint: u32, keyAt: u32, keyLength: u32, length: u32, kind: u32, expiryMs: u64,
+  merged: u64 = 0,
 ): u32 {
   const entry = loadEntry(hint);
   const old = entryItem(entry);
@@ -182,10 +235,13 @@ export function overwrite(
   readFloor(old, hash);
   if (isCleared(old)) return 0;
   if (isExpiredByClock(old)) return 0;
+  if (merged != 0 && merged <= itemVersion(old)) return 0;
+  const version = merged != 0 ? recordIssued(merged) : versionAfter(old);
+  const state = STATE_LIVE | (merged != 0 ? ITEM_MERGED : 0);
   const policyState = policyStateAfter(old);
   const item = buildSimpleItem(
-    poolAfter(old, policyState), versionAfter(old), expiryMs, STATE_LIVE, keyAt, keyLength,
-    length, kind, policyState,
+    poolAfter(old, policyState), version, expiryMs, state, keyAt, keyLength, length, kind,
+    policyState,
   );
   if (item == 0) return 0;
   if (!prepare(item)) return 0;
@@ -199,16 +255,19 @@ export function overwrite(
   return item;
 }
 
-/** Inserts into the empty entry found by prefetching; returns the new item, or 0 to fall back. */
+/** Like `overwrite`, into the empty entry that prefetching has found. */
 @inline
-function insert(slot: u32, keyAt: u32, keyLength: u32, length: u32, kind: u32, expiryMs: u64): u32 {
+function insert(
+  slot: u32, keyAt: u32, keyLength: u32, length: u32, kind: u32, expiryMs: u64, merged: u64 = 0,
+): u32 {
   const hash = load<u64>(slot, SLOT_HASH);
   setLookupHint(0, freeEntryOf(slot));
   if (!wasAbsent()) return 0;
-  const version = versionOfInsert(hash);
+  const version = merged != 0 ? recordIssued(merged) : versionOfInsert(hash);
+  const state = STATE_PENDING | (merged != 0 ? ITEM_MERGED : 0);
   const policyState = initialPolicyState();
   const item = buildSimpleItem(
-    poolForNew(hash), version, expiryMs, STATE_PENDING, keyAt, keyLength, length, kind, policyState,
+    poolForNew(hash), version, expiryMs, state, keyAt, keyLength, length, kind, policyState,
   );
   if (item == 0) return 0;
   if (publish(hash, item, 0, 0) != WRITTEN) return 0;

@@ -3,7 +3,7 @@
  *
  *   slot     0 request u32 | 4 frame u32 | 8 hash u64 | 16 key u32, 0 = malformed
  *            20 key length u16, 0 = none | 22 stride of the item's prefetch loads u8
- *            23 opcode u8 if the request qualifies for the fast path, else 0
+ *            23 opcode u8 if the request qualifies for the fast path, MERGE for a record, else 0
  *            24 next bucket to search u32, 0 = none | 28 item to prefetch u32
  *            32 candidate entry u32, 0 = none
  *            36 first empty entry of the chain u32, 0 = none seen

@@ -15,11 +15,13 @@
  *
  * `split` stops before CLEAR, SCAN and malformed input, which the host handles.
  */
-import { BUFFER_ALIGN, STATIC_END, alignUp } from "../base/layout";
+import { BUFFER_ALIGN, RECORD_HEADER_BYTES, STATIC_END, alignUp } from "../base/layout";
+import { PERMISSION_RECORDS } from "../base/permissions";
 import { slotOf } from "../base/slot";
 import { OP_CLEAR, OP_SCAN, REQUEST_HEADER_BYTES } from "../base/wire";
 import { hasKey } from "../commands/dispatch";
 import { isWellFramed, keyAtOf, keyLengthOf, opcodeAt, requestSize } from "../commands/request";
+import { isWholeRecord, recordKeyLength } from "../commands/streamedRecord";
 
 /** An arena index must fit in a byte. */
 export const SPLIT_ARENAS_MAX: u32 = 256;
@@ -51,18 +53,22 @@ export function splitStop(): u32 {
 
 /**
  * Splits the first `length` bytes of the frame across `arenas` arenas; returns the bytes consumed.
- * Requests without a key go to arena 0.
+ * Requests without a key go to arena 0. The frame has the `permissions` of its connection.
  */
-export function split(length: u32, arenas: u32): u32 {
+export function split(length: u32, arenas: u32, permissions: u32): u32 {
+  const hasRecords = (permissions & PERMISSION_RECORDS) != 0;
   for (let arena: u32 = 0; arena < arenas; arena++) store<u32>(arena << 2, 0);
   const end = SPLIT_FRAME_AT + length;
   let at = SPLIT_FRAME_AT;
   let target = targetsAt;
   stop = SPLIT_COMPLETE;
   while (at < end) {
-    stop = reasonToStop(at, end - at);
+    if (!hasRecords) stop = reasonToStop(at, end - at);
+    else if (!isWholeRecord(at, end - at)) stop = SPLIT_MALFORMED;
     if (stop != SPLIT_COMPLETE) break;
-    const arena = hasKey(opcodeAt(at)) ? slotOf(keyAtOf(at), keyLengthOf(at)) % arenas : 0;
+    const slot = hasRecords ? slotOf(at + RECORD_HEADER_BYTES, recordKeyLength(at))
+      : hasKey(opcodeAt(at)) ? slotOf(keyAtOf(at), keyLengthOf(at)) : 0;
+    const arena = slot % arenas;
     const size = requestSize(at);
     store<u8>(target++, u8(arena));
     store<u32>(arena << 2, load<u32>(arena << 2) + size);

@@ -96,12 +96,12 @@ export const FEED_FRONT_BYTES: u32 = 1 << 20;
  */
 const RENEWAL_MARGIN_MS: u64 = 10000;
 
-const RECORD_KIND: u32 = 4;
-const RECORD_ENCODING: u32 = 5;
-const RECORD_KEY_LENGTH: u32 = 6;
-const RECORD_VERSION: u32 = 8;
-const RECORD_EXPIRY: u32 = 16;
-const RECORD_VALUE_LENGTH: u32 = 24;
+export const RECORD_KIND: u32 = 4;
+export const RECORD_ENCODING: u32 = 5;
+export const RECORD_KEY_LENGTH: u32 = 6;
+export const RECORD_VERSION: u32 = 8;
+export const RECORD_EXPIRY: u32 = 16;
+export const RECORD_VALUE_LENGTH: u32 = 24;
 export const RECORD_ORIGIN: u32 = 28;
 const RECORD_TIE: u32 = 30;
 

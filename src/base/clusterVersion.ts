@@ -32,6 +32,8 @@ export const FEATURES = {
   forwardedTaggedReads: 4,
   /** The topology names the remote clusters that durable databases follow. */
   followedRemotes: 4,
+  /** A thread sends its peers the records of its feed unchanged. */
+  recordStreams: 4,
 } as const satisfies Record<string, number>;
 
 /**

@@ -19,7 +19,12 @@ import { DEFAULT_WORK_LIMITS, WorkBudget, type WorkLimits } from '../base/workBu
 import { ResponseReader } from '../protocol/responseReader.js';
 import { STATUS } from '../protocol/status.js';
 import { ClientPrincipal, userOf } from '../security/clientPrincipal.js';
-import { LOCAL_REPLICA, type Principal, UNAUTHENTICATED } from '../security/principal.js';
+import {
+  LOCAL_REPLICA,
+  type Principal,
+  RECORD_STREAM,
+  UNAUTHENTICATED,
+} from '../security/principal.js';
 import type { Store } from '../store/store.js';
 import type { Member } from '../topology/topology.js';
 import {
@@ -92,6 +97,8 @@ export class Pipeline {
   router: Router = LOCAL_ROUTER;
   /** Whether the socket of one of this thread's links to its peers takes no more bytes. */
   isLinkFull = (): boolean => false;
+  /** In a cluster, it takes the frames of a `RECORD_STREAM` in place of the request stages. */
+  receiveRecords: ((session: Session, frame: Uint8Array) => void) | undefined;
   readonly #executor: Executor;
   readonly #computed: ComputedWrites;
   readonly #batches: BatchApplier;
@@ -234,6 +241,10 @@ export class Pipeline {
    * `isRateCounted`, the requests belong to a command that the rate limits have already admitted.
    */
   submit(session: Session, frame: Uint8Array, isRateCounted = false): void {
+    if (session.principal === RECORD_STREAM) {
+      this.receiveRecords?.(session, frame);
+      return;
+    }
     const { tracker } = session;
     const inbox = tracker && !session.isPeer ? this.#tracking?.inbox : undefined;
     if (tracker) inbox?.onArrival(tracker, frame, this.#executor.tickMs);
@@ -366,6 +377,11 @@ export class Pipeline {
     this.#computed.submit(session, frame, mayRespond);
   }
 
+  /** Has the core apply whole records from a `RECORD_STREAM`. */
+  submitRecords(session: Session, records: Uint8Array): void {
+    this.#executor.submit(session, records);
+  }
+
   /** See `Executor.whenExecuted`. */
   whenExecuted(session: Session, deadlineMs: number, callback: () => void): void {
     this.#computed.whenExecuted(session, deadlineMs, callback);
@@ -480,7 +496,7 @@ export class Pipeline {
   }
 
   #reroute(session: Session): void {
-    if (session.principal.kind === 'node') return;
+    if (session.principal.kind === 'node' || session.principal === RECORD_STREAM) return;
     session.reroutes++;
     const isEarlier = session.forwardedBytes > 0;
     const route = (frame: Uint8Array) => this.#runRequestStages(session, frame, isEarlier);

@@ -17,6 +17,7 @@ const FROM_REPLICA = 1 << 9;
 /** Tells the core that merged records may be older than what it has evicted. */
 const FROM_STREAM = 1 << 10;
 const FROM_REMOTE = 1 << 11;
+const SENDS_RECORDS = 1 << 12;
 
 /** A connection before its handshake. */
 export const UNAUTHENTICATED: Principal = { kind: 'client', permissions: 0 };
@@ -29,6 +30,11 @@ export const PEER: Principal = { kind: 'peer', permissions: ALL_COMMANDS | FROM_
 export const STREAM: Principal = { ...PEER, permissions: PEER.permissions | FROM_STREAM };
 /** That of a remote cluster's node. */
 const REMOTE_STREAM: Principal = { ...PEER, permissions: STREAM.permissions | FROM_REMOTE };
+/** The stream of one of a peer's threads, which has the records of its feed and no requests. */
+export const RECORD_STREAM: Principal = {
+  ...STREAM,
+  permissions: STREAM.permissions | SENDS_RECORDS,
+};
 /** Any other link of a remote cluster's node. */
 export const REMOTE: Principal = { ...PEER, permissions: PEER.permissions | FROM_REMOTE };
 /** This node acting as one of a key's replicas, in quorum reads, repair and cleanup. */
@@ -40,11 +46,14 @@ export const TIER: Principal = { kind: 'node', permissions: ALL_COMMANDS };
 
 /** Ends the client name of a link that is a `STREAM`. */
 export const STREAM_SUFFIX = ' stream';
+export const RECORD_STREAM_SUFFIX = ' records';
 
 export function principalOfPeer(clientName: string): Principal {
-  const isStream = clientName.endsWith(STREAM_SUFFIX);
-  if (clientName.startsWith('peer of ')) return isStream ? REMOTE_STREAM : REMOTE;
-  return isStream ? STREAM : PEER;
+  if (clientName.endsWith(RECORD_STREAM_SUFFIX)) return RECORD_STREAM;
+  const hasSuffix = clientName.endsWith(STREAM_SUFFIX);
+  if (clientName.startsWith('peer of ')) return hasSuffix ? REMOTE_STREAM : REMOTE;
+  return hasSuffix ? STREAM : PEER;
 }
 
+export const isStream = ({ permissions }: Principal): boolean => (permissions & FROM_STREAM) !== 0;
 export const isRemote = ({ permissions }: Principal): boolean => (permissions & FROM_REMOTE) !== 0;

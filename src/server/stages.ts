@@ -4,8 +4,8 @@ import { DelegatedStream } from '../cluster/durable/delegatedStream.js';
 import { ReplicaService, type ReplicaServiceDeps } from '../cluster/durable/replicaService.js';
 import { resyncService } from '../cluster/remote/resyncRequest.js';
 import { type WithholdDeps, withholdService } from '../cluster/remote/withholdRequest.js';
-import { AckCollector } from '../cluster/replication/ackCollector.js';
 import { DirectStream, type DirectStreamDeps } from '../cluster/replication/directStream.js';
+import { RecordReceiver } from '../cluster/replication/recordReceiver.js';
 import { Coordinator, type CoordinatorDeps } from '../cluster/requests/coordinator.js';
 import { DurableAcks } from '../cluster/requests/quorum/durableAcks.js';
 import { WriteAcks } from '../cluster/requests/quorum/writeAcks.js';
@@ -166,7 +166,7 @@ export function buildPipeline(deps: StagesDeps): Pipeline {
 
 /** Adds the stages that send a thread's writes to its peers, and wait for those. */
 function addReplication(pipeline: Pipeline, deps: StagesDeps, cluster: ClusterDeps): void {
-  const { timers, maxPipelinedBytes: maxHeldBytes } = deps;
+  const { maxPipelinedBytes: maxHeldBytes } = deps;
   const stream = createDirectStream(deps, cluster);
   pipeline.isLinkFull = () => stream.isLinkFull || cluster.forwarder.isLinkFull;
   const durableStream = pipeline.use(() => new DelegatedStream({ ...deps, ...cluster }));
@@ -182,7 +182,7 @@ function addReplication(pipeline: Pipeline, deps: StagesDeps, cluster: ClusterDe
       }),
   );
   addHandOver(pipeline, deps, stream);
-  pipeline.use((deliver) => new AckCollector(timers, deliver));
+  pipeline.receiveRecords = new RecordReceiver({ ...shared, pipeline }).receive;
   const durableAcks = pipeline.use(() => new DurableAcks({ ...shared, pipeline }));
   addRouting(pipeline, deps, cluster, { acks, durableAcks });
 }

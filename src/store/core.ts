@@ -38,6 +38,8 @@ export interface CoreFunctions {
   outboxAt(): number;
   outboxBytes(): number;
   execute(inboxEnd: number, nowMs: number): number;
+  /** See `assembly/commands/streamedRecord.ts`. */
+  setRecordLimits(maxLeadMs: number, refusedDatabases: number): void;
   outboxEnd(): number;
   getDirect(keyLength: number, nowMs: number): number;
   setDirect(keyLength: number, length: number, kind: number, ttlMs: number, nowMs: number): number;
@@ -110,7 +112,7 @@ export interface CoreFunctions {
   restartVersions(): number;
   splitFormat(frameBytes: number): number;
   fillCrcTables(): void;
-  split(length: number, arenas: number): number;
+  split(length: number, arenas: number, permissions: number): number;
   splitStop(): number;
   splitPartsAt(): number;
   /** The slot of a key stored in a splitter's memory. */

@@ -325,6 +325,15 @@ export class FeedReader {
     return this.spanBytes > 0;
   }
 
+  /** The offset of the current record in `memory`. */
+  get recordAt(): number {
+    return this.#at;
+  }
+
+  get recordEnd(): number {
+    return this.#at + (this.#words[this.#at >>> 2] ?? 0);
+  }
+
   /** The version of the current record. */
   version(): bigint {
     return this.#versions[this.#at / 8 + 1] ?? 0n;

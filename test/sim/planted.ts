@@ -643,9 +643,9 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
   },
   'stale-write-counted': {
     scenario: 'stale',
-    file: 'src/cluster/requests/fenceCheck.js',
-    find: 'epoch < topology.epoch',
-    replace: 'false',
+    file: 'src/cluster/replication/epochFence.js',
+    find: 'epoch >= topology.epoch',
+    replace: 'true',
     description: 'an owner with a stale topology is not told that it is stale',
   },
   'stale-reads': {

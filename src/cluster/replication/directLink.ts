@@ -1,20 +1,27 @@
 /**
- * One thread's connection to a peer for its own writes: the frame that it is filling, and the
- * responses that the peer owes.
+ * One thread's connection to a peer for its own writes: the frame of records that it is filling,
+ * and the acknowledgements that the peer owes. The peer acknowledges all frames so far, and only
+ * when a fence *asks* for that (`recordReceiver.ts`).
+ *
+ * Unless a client waits, the link asks only once at a time. A response to a killed process resets
+ * the connection, and a peer that then wrote a second one would drop its unread frames.
  */
 
 import { Fifo } from '../../base/fifo.js';
+import { copyView, LOOP_BYTES } from '../../protocol/bytes.js';
+import { ProtocolError } from '../../protocol/errors.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
-import { FIRST_ERROR, STATUS } from '../../protocol/status.js';
-import { ID_AT } from '../../protocol/wire.js';
-import { STREAM_SUFFIX } from '../../security/principal.js';
+import { STATUS } from '../../protocol/status.js';
+import { RECORD_STREAM_SUFFIX } from '../../security/principal.js';
+import type { FeedReader } from '../../store/feedReader.js';
+import { copyShared } from '../../store/sharedMemoryCopy.js';
 import type { Member } from '../../topology/topology.js';
 import type { ClusterView } from '../../topology/view.js';
 import type { ReplicationProgress } from '../shared/replicationProgress.js';
 import type { ForwarderDeps } from '../transport/forwarder.js';
 import { createWebSocketLink, type Link } from '../transport/peerLink.js';
-import { hurryFence } from './epochFence.js';
+import { setQuiet } from './epochFence.js';
 
 export interface DirectLinkDeps
   extends Pick<ForwarderDeps, 'timers' | 'random' | 'credentials' | 'makeLink'> {
@@ -22,25 +29,25 @@ export interface DirectLinkDeps
   readonly progress: Pick<ReplicationProgress, 'peers'>;
   /** The kernel has taken a frame that it did not take at once. */
   readonly onSent: () => void;
-  /** The peer has responded, and has applied all of those writes. */
+  /** The peer has acknowledged some frames. */
   readonly onApplied: () => void;
-  /** The peer has refused a write, or the responses that it owed will not come. */
+  /** The peer has refused a write, or the acknowledgements that it owed will not come. */
   readonly onFailure: () => void;
 }
 
 /** The writes that a thread sends at one time. */
 export interface Turn {
-  /** It rises by one with each turn. Its low bits are the id of the turn's requests. */
+  /** It rises by one with each turn. */
   readonly number: number;
   /** The start of its records in each feed. */
   readonly start: readonly number[];
-  /** Whether a client's answer waits for the responses. */
-  readonly isAwaited: boolean;
 }
 
-export const idOf = ({ number }: Turn): number => number % 2 ** 30;
-
-/** A frame is sent once it has this size. */
+/** The id of the fences, and so of the acknowledgements. */
+export const FENCE_ID = 1;
+/** A link asks this seldom, because a response to each frame would double the cost of a write. */
+export const ACK_DELAY_MS = 20;
+/** Only a frame with one record is larger. The link also asks after this many bytes. */
 export const DIRECT_FRAME_BYTES = 256 * 1024;
 /** The buffers of a thread's links keep this much together between turns. */
 const KEPT_BYTES = 8 * DIRECT_FRAME_BYTES;
@@ -49,19 +56,19 @@ const UNSENT_FACTOR = 8;
 
 export class DirectLink {
   readonly member: Member;
-  readonly frame = new FrameWriter();
-  /** The writes in `frame`, behind its fence. */
-  count = 0;
   /** Until the peer has acknowledged this round, it may lack writes that the link has not sent. */
   gapRound: number | undefined;
   /** Set if the socket has been too slow for an answer to wait for, until it has sent all. */
   isStalled = false;
   /** The turn of each frame that the kernel has yet to take, oldest first. */
   #unsent = new Fifo<number>();
-  /** The turns with responses due, oldest first. */
-  #owed: { readonly turn: Turn; responses: number }[] = [];
-  /** The last turn whose responses the peer was asked to send at once. */
-  #hurriedTurn = -1;
+  /** For each acknowledgement that is due, the first turn that it covers. */
+  #asked = new Fifo<Turn>();
+  /** The first turn since the link last asked, and the bytes from there on. */
+  #unasked: Turn | undefined;
+  #unaskedBytes = 0;
+  #askedMs = Number.NEGATIVE_INFINITY;
+  readonly #frame = new FrameWriter();
   readonly #deps: DirectLinkDeps;
   readonly #keptBytes: number;
   readonly #link: Link;
@@ -78,7 +85,7 @@ export class DirectLink {
       ...deps,
       host,
       port,
-      name: `peer ${view.self}${STREAM_SUFFIX}`,
+      name: `peer ${view.self}${RECORD_STREAM_SUFFIX}`,
       expected: () => view.memberOf(id),
       isPeerBusy: () => progress.peers.isBusy(id, view.self),
       onUp: (send, _, maxFrameBytes = Number.POSITIVE_INFINITY) => {
@@ -89,7 +96,8 @@ export class DirectLink {
       onDown: () => {
         const wasUp = this.#send !== undefined;
         this.#send = undefined;
-        this.#owed = [];
+        this.#asked = new Fifo();
+        this.#unasked = undefined;
         this.#unsent = new Fifo();
         this.isStalled = false;
         if (wasUp) deps.onFailure();
@@ -123,76 +131,74 @@ export class DirectLink {
     this.#deps.onSent();
   };
 
-  /** The oldest turn that the peer has not answered completely. */
+  /** The oldest turn that the peer has not acknowledged. */
   get oldestOwed(): Turn | undefined {
-    return this.#owed[0]?.turn;
+    return this.#asked.at(0) ?? this.#unasked;
   }
 
-  /** Whether the peer may be holding responses back (`ackCollector.ts`). */
-  get needsHurrying(): boolean {
-    return (this.#owed.at(-1)?.turn.number ?? -1) > this.#hurriedTurn;
+  /** Whether the link has sent frames since it last asked. */
+  get hasUnasked(): boolean {
+    return this.#unasked !== undefined;
   }
 
-  /** Starts a frame if there is none. The requests that follow must have the turn's id. */
-  open(fence: Uint8Array, turn: Turn): FrameWriter {
-    const { frame } = this;
-    if (frame.at > 0) return frame;
-    frame.data(fence);
-    frame.view.setUint32(ID_AT, idOf(turn), true);
-    if (turn.isAwaited) this.#hurriedTurn = turn.number;
-    // An unhurried frame would make the peer hold back the responses to the earlier ones too.
-    if (turn.isAwaited || (this.oldestOwed ?? turn).number <= this.#hurriedTurn)
-      hurryFence(frame.bytes);
-    return frame;
+  /** The size of the frame that is being filled, or 0. */
+  get frameBytes(): number {
+    return this.#frame.at;
   }
 
-  /** Sends the frame, or drops it and returns false if the peer could not take it. */
-  send(turn: Turn): boolean {
-    const { frame } = this;
+  isTimeToAsk(nowMs: number): boolean {
+    if (this.#asked.length > 0) return false;
+    return nowMs - this.#askedMs >= ACK_DELAY_MS || this.#unaskedBytes >= DIRECT_FRAME_BYTES;
+  }
+
+  /** Starts a frame if there is none. */
+  open(fence: Uint8Array): void {
+    if (this.#frame.at === 0) this.#frame.data(fence);
+  }
+
+  /** Appends the records from `at` to `end` in the memory of a feed. */
+  add({ memory, view }: FeedReader, at: number, end: number): void {
+    const frame = this.#frame;
+    const to = frame.extend(end - at);
+    if (end - at <= LOOP_BYTES) copyView(frame.view, to, view, at, end);
+    else copyShared(frame.bytes, to, memory, at, end);
+  }
+
+  /**
+   * Sends the frame, or drops it and returns false if the peer could not take it. With `askedMs`,
+   * the present time, it asks for an acknowledgement, so the turn must have no further frame.
+   */
+  send(turn: Turn, askedMs?: number): boolean {
+    const frame = this.#frame;
     const send = frame.at > this.#maxFrameBytes ? undefined : this.#send;
-    const responses = this.count + Number(this.#deps.view.hasPrimaries);
-    if (send !== undefined && responses > 0) {
-      const last = this.#owed.at(-1);
-      if (last?.turn === turn) last.responses += responses;
-      else this.#owed.push({ turn, responses });
+    if (send !== undefined) {
+      this.#unasked ??= turn;
+      this.#unaskedBytes += frame.at;
+      setQuiet(frame.bytes, askedMs === undefined);
+      if (askedMs !== undefined) this.#noteAsked(this.#unasked, askedMs);
+      send(frame.frame());
+      if (this.#link.whenSent?.(this.#onSent) === false) this.#unsent.push(turn.number);
     }
-    send?.(frame.frame());
-    if (send !== undefined && this.#link.whenSent?.(this.#onSent) === false)
-      this.#unsent.push(turn.number);
     frame.clear(this.#keptBytes);
-    this.count = 0;
     return send !== undefined;
   }
 
-  #onResponses(responses: ResponseReader): void {
-    const owed = this.#owed;
-    let isApplied = true;
-    let index = 0;
-    while (responses.next()) {
-      const { id, status } = responses;
-      isApplied &&= status < FIRST_ERROR && status !== STATUS.BEHIND;
-      // VERSION_MISMATCH is an extra response, to the fence: the peer knows other owners.
-      if (status === STATUS.VERSION_MISMATCH) isApplied = false;
-      else {
-        index = this.#indexOf(id, index);
-        const entry = owed[index];
-        if (entry !== undefined) entry.responses--;
-      }
-    }
-    const open = owed.findIndex((it) => it.responses > 0);
-    owed.splice(0, open < 0 ? owed.length : open);
-    if (isApplied) this.#deps.onApplied();
-    else this.#deps.onFailure();
+  #noteAsked(first: Turn, nowMs: number): void {
+    this.#asked.push(first);
+    this.#unasked = undefined;
+    this.#unaskedBytes = 0;
+    this.#askedMs = nowMs;
   }
 
-  /** Finds a turn among those that are owed. Responses mostly come in order, so it starts near. */
-  #indexOf(id: number, near: number): number {
-    const owed = this.#owed;
-    for (let n = 0; n < owed.length; n++) {
-      const index = (near + n) % owed.length;
-      if (idOf((owed[index] as (typeof owed)[number]).turn) === id) return index;
+  #onResponses(responses: ResponseReader): void {
+    let isApplied = true;
+    while (responses.next()) {
+      isApplied &&= responses.status === STATUS.OK;
+      if (responses.id === FENCE_ID && this.#asked.shift() === undefined)
+        throw new ProtocolError('a peer sent an acknowledgement without being asked');
     }
-    return owed.length;
+    if (isApplied) this.#deps.onApplied();
+    else this.#deps.onFailure();
   }
 
   stop(): void {

@@ -5,7 +5,7 @@
  *        taken           confirmed             position      head
  *   ───────┴─────────────────┴────────────────────┴───────────┴──   the thread's feed
  *            the owners have    sent; each turn      not sent
- *            applied these      awaits responses
+ *            applied these      awaits an ack
  *
  * The fan-out frees confirmed records without reading them. It sends all others again, with its
  * queues, retries and hints, so this class keeps no copy and repeats nothing. After any trouble it
@@ -15,7 +15,7 @@
  * An answer waits until the kernel has its write for every owner that keeps up. If a socket is slow
  * to take it, or fails, the answer waits for the fan-out instead, which limits that wait.
  *
- * A write at `quorum` or `all` takes the same way, and its thread counts the responses itself.
+ * A write at `quorum` or `all` takes the same way, and its thread counts the owners itself.
  */
 
 import { databaseOf, isInMask } from '../../base/databases.js';
@@ -23,21 +23,24 @@ import { ignore } from '../../base/ignore.js';
 import type { Timer } from '../../base/timers.js';
 import type { Confirm } from '../../pipeline/stage.js';
 import type { WriteSink } from '../../pipeline/stages/handOver.js';
+import { isPart } from '../../protocol/parts.js';
 import { STATUS } from '../../protocol/status.js';
+import { TYPE_SIBLINGS } from '../../protocol/wire.js';
 import type { FeedReader } from '../../store/feedReader.js';
+import { hasFeature } from '../../topology/versions.js';
 import { hasReached } from '../shared/feedShares.js';
 import {
+  ACK_DELAY_MS,
   DIRECT_FRAME_BYTES,
   DirectLink,
   type DirectLinkDeps,
-  idOf,
+  FENCE_ID,
   type Turn,
 } from './directLink.js';
-import { unhurriedFenceOf } from './epochFence.js';
+import { fenceOf } from './epochFence.js';
 import type { NodeContext } from './nodeContext.js';
 import { OwnerRoutes } from './ownerRoutes.js';
 import { ProgressPoller } from './progressPoller.js';
-import { encodeReplicatedWrite } from './replicatedWrite.js';
 
 export type DirectLinks = Pick<DirectLinkDeps, 'timers' | 'random' | 'credentials' | 'makeLink'>;
 
@@ -63,6 +66,7 @@ export interface DirectOptions {
 const MAX_RECORD_BYTES = 4 * DIRECT_FRAME_BYTES;
 /** A socket counts as stalled once it has delayed an answer for between one and two such times. */
 const STALL_CHECK_MS = 100;
+const NO_LINKS: readonly DirectLink[] = [];
 
 /** The answers of a turn, whose writes have not left the process. */
 interface Wait {
@@ -91,6 +95,7 @@ export class DirectStream implements WriteSink {
   /** The turns from this one on need only this thread's sockets. */
   #firstOwnTurn = 0;
   #stallTimer: Timer | undefined;
+  #askTimer: Timer | undefined;
   /** The owners that the current turn has skipped. */
   readonly #missed = new Set<DirectLink>();
   #needsFanOut = false;
@@ -151,9 +156,14 @@ export class DirectStream implements WriteSink {
     this.#needsFanOut = this.#mayOvertake = false;
     this.#skipReleased();
     const turn = this.#beginTurn();
-    const nowMs = this.#deps.clock.nowMs();
-    for (const feed of feeds) this.#read(feed, turn, nowMs);
-    for (const link of this.#links.values()) if (link.count > 0) this.#send(link, turn);
+    for (const feed of feeds) this.#read(feed, turn);
+    const nowMs = this.#deps.clock.monotonicMs();
+    for (const link of this.#links.values()) {
+      if (link.frameBytes === 0) continue;
+      const asks = this.#isAwaited || link.isTimeToAsk(nowMs);
+      this.#send(link, turn, asks ? nowMs : undefined);
+      if (!asks) this.#askLater();
+    }
     const lacksOwner = this.#missed.size > 0;
     if (lacksOwner) {
       this.#markGaps(this.#missed);
@@ -174,6 +184,26 @@ export class DirectStream implements WriteSink {
     return false;
   }
 
+  /** Asks about the last frames of a burst, which no later frame does. */
+  #askLater(): void {
+    this.#askTimer ??= this.#deps.timers.after(ACK_DELAY_MS, () => {
+      this.#askTimer = undefined;
+      this.#ask(false);
+    });
+  }
+
+  /** Sends fences without records, to ask about the frames that have left already. */
+  #ask(isUrgent: boolean): void {
+    for (const link of this.#links.values()) {
+      if (!link.hasUnasked) continue;
+      const nowMs = this.#deps.clock.monotonicMs();
+      if (isUrgent || link.isTimeToAsk(nowMs)) {
+        link.open(this.#currentFence());
+        link.send(this.#beginTurn(), nowMs);
+      } else this.#askLater();
+    }
+  }
+
   #isDelayed(turn: number): boolean {
     for (const link of this.#links.values()) if (link.delays(turn)) return true;
     return false;
@@ -192,21 +222,15 @@ export class DirectStream implements WriteSink {
   }
 
   /**
-   * Runs `handOver`, which flushes this stream, and has the owners respond at once to all writes so
-   * far, because a client waits for those responses. Returns the argument for `hasApplied`.
+   * Runs `handOver`, which flushes this stream, and has the owners acknowledge all writes so far
+   * at once, because a client waits for that. Returns the argument for `hasApplied`.
    */
   hurry(handOver: () => void): number {
     this.#isAwaited = true;
     handOver();
     // The hand-over ignores records for which no answer at level `one` waits.
     if (this.#deps.feeds.some(({ position, head }) => position !== head)) this.flush(ignore);
-    for (const link of this.#links.values()) {
-      if (!link.needsHurrying) continue;
-      // These writes had left before, so a fence without writes carries the request.
-      const turn = this.#beginTurn();
-      link.open(this.#currentFence(), turn);
-      link.send(turn);
-    }
+    this.#ask(true);
     this.#isAwaited = false;
     return this.#turns;
   }
@@ -244,7 +268,7 @@ export class DirectStream implements WriteSink {
   }
 
   #beginTurn(): Turn {
-    return { number: this.#turns++, start: this.#positions(), isAwaited: this.#isAwaited };
+    return { number: this.#turns++, start: this.#positions() };
   }
 
   /** Passes the records that the fan-out has read before this thread came to them. */
@@ -260,54 +284,68 @@ export class DirectStream implements WriteSink {
     if (hasSkipped) this.#markGaps();
   }
 
-  #read(feed: FeedReader, turn: Turn, nowMs: number): void {
-    const { view } = this.#deps;
-    const { durable } = view;
+  /** Adjacent records with the same owners are copied together. */
+  #read(feed: FeedReader, turn: Turn): void {
+    const { durable, topology } = this.#deps.view;
+    const isEnabled = topology === undefined || hasFeature(topology, 'recordStreams');
+    let links = NO_LINKS;
+    let at = 0;
+    let end = 0;
     while (feed.next()) {
       if (feed.fromPeer) continue;
-      if (!this.#maySend(feed)) {
+      if (!isEnabled || !this.#maySend(feed)) {
         this.#needsFanOut = true;
         continue;
       }
       if (durable !== 0 && isInMask(durable, databaseOf(feed.memory, feed.keyAt, feed.valueAt)))
         continue;
-      for (const link of this.#routes.of(feed)) this.#put(link, feed, turn, nowMs);
+      const owners = this.#routes.of(feed);
+      if (feed.kind === 'edit') this.#mayOvertake ||= owners.some(this.#mayLackWrites);
+      const { recordAt, recordEnd } = feed;
+      if (owners !== links || recordAt !== end || recordEnd - at > DIRECT_FRAME_BYTES) {
+        for (const link of links) this.#put(link, feed, at, end, turn);
+        links = owners;
+        at = recordAt;
+      }
+      end = recordEnd;
     }
+    for (const link of links) this.#put(link, feed, at, end, turn);
   }
 
-  #maySend({ kind, isRenewal, valueLength }: FeedReader): boolean {
-    if (valueLength > MAX_RECORD_BYTES || kind === 'clear' || kind === 'part') return false;
+  #maySend({ kind, encoding, isRenewal, valueLength }: FeedReader): boolean {
+    if (valueLength > MAX_RECORD_BYTES || kind === 'clear') return false;
+    if (encoding === TYPE_SIBLINGS || isPart(encoding)) return false;
+    if (kind !== 'edit' || isRenewal) return true;
     // An edit must not overtake an earlier one that the fan-out has yet to send.
-    const isOrdered = this.#deps.direct?.hasOtherWriters === false && !this.#needsFanOut;
-    return kind !== 'edit' || isRenewal || isOrdered;
+    return this.#deps.direct?.hasOtherWriters === false && !this.#needsFanOut;
   }
 
-  #put(link: DirectLink, feed: FeedReader, turn: Turn, nowMs: number): void {
-    const { peers } = this.#deps.progress;
-    if (!link.isUp || (link.count === 0 && link.isSlow)) {
+  readonly #mayLackWrites = (link: DirectLink): boolean =>
+    this.#hasGap(link) && this.#deps.progress.peers.keepsUp(link.member.id);
+
+  #put(link: DirectLink, feed: FeedReader, at: number, end: number, turn: Turn): void {
+    if (!link.isUp || (link.frameBytes === 0 && link.isSlow)) {
       // The fan-out has another connection, and may still send the write before its answer.
-      this.#needsFanOut ||= peers.keepsUp(link.member.id);
+      this.#needsFanOut ||= this.#deps.progress.peers.keepsUp(link.member.id);
       this.#missed.add(link);
       return;
     }
-    if (feed.kind === 'edit' && this.#hasGap(link))
-      this.#mayOvertake ||= peers.keepsUp(link.member.id);
-    const frame = link.open(this.#currentFence(), turn);
-    encodeReplicatedWrite(frame, idOf(turn), feed, nowMs);
-    link.count++;
-    if (frame.at >= DIRECT_FRAME_BYTES) this.#send(link, turn);
+    const isFull = link.frameBytes > 0 && link.frameBytes + end - at > DIRECT_FRAME_BYTES;
+    if (isFull) this.#send(link, turn);
+    link.open(this.#currentFence());
+    link.add(feed, at, end);
   }
 
   #currentFence(): Uint8Array {
     const { view, direct } = this.#deps;
     const version = direct?.topologyVersion() ?? 0;
     if (this.#fence?.version !== version)
-      this.#fence = { version, bytes: unhurriedFenceOf(view, version) };
+      this.#fence = { version, bytes: Uint8Array.from(fenceOf(view, FENCE_ID, version)) };
     return this.#fence.bytes;
   }
 
-  #send(link: DirectLink, turn: Turn): void {
-    if (!link.send(turn)) this.#missed.add(link);
+  #send(link: DirectLink, turn: Turn, askedMs?: number): void {
+    if (!link.send(turn, askedMs)) this.#missed.add(link);
   }
 
   /** Notes that these owners may lack records that this thread has read. */
@@ -384,6 +422,7 @@ export class DirectStream implements WriteSink {
 
   stop(): void {
     this.#stallTimer?.cancel();
+    this.#askTimer?.cancel();
     this.#poller.stop();
     for (const link of this.#links.values()) link.stop();
   }

@@ -11,7 +11,8 @@
  * UNAVAILABLE, the sender repeats the frame until it has the receiver's epoch.
  *
  * On the wire a fence is a FENCE request with that number as version, the node id as key, and the
- * id of its frame. Its encoding byte is 1 if the responses need not hurry.
+ * id of its frame. A fence before records is answered otherwise (`recordReceiver.ts`), and is
+ * *quiet* if its encoding byte is 1.
  */
 import { pooledCopy } from '../../base/byteRanges.js';
 import { u16At, u32At } from '../../protocol/bytes.js';
@@ -29,6 +30,7 @@ import {
   SIZE_AT,
 } from '../../protocol/wire.js';
 import type { ClusterView } from '../../topology/view.js';
+import type { NodeContext } from './nodeContext.js';
 
 export interface EpochFence {
   readonly id: number;
@@ -38,7 +40,7 @@ export interface EpochFence {
   readonly end: number;
 }
 
-const UNHURRIED = 1;
+const QUIET = 1;
 
 /** Every frame has a fence, and a buffer for each would cost as much as dozens of its writes. */
 const writer = new FrameWriter();
@@ -56,20 +58,21 @@ export function fenceOf(view: ClusterView, id: number, topologyVersion: number):
   return encodeFence(id, view.self, view.hasPrimaries ? epoch : topologyVersion);
 }
 
-/** Like `fenceOf`, for frames whose responses no client waits for. The caller sets the id. */
-export function unhurriedFenceOf(view: ClusterView, topologyVersion: number): Uint8Array {
-  const fence = Uint8Array.from(fenceOf(view, 0, topologyVersion));
-  fence[REQUEST_ENCODING_AT] = UNHURRIED;
-  return fence;
+export function setQuiet(fence: Uint8Array, isQuiet: boolean): void {
+  fence[REQUEST_ENCODING_AT] = isQuiet ? QUIET : 0;
 }
 
-/** Makes the unhurried fence at the start of `frame` an ordinary one. */
-export function hurryFence(frame: Uint8Array): void {
-  frame[REQUEST_ENCODING_AT] = 0;
-}
+export const isQuiet = (fence: Uint8Array): boolean => fence[REQUEST_ENCODING_AT] === QUIET;
 
-export function isUnhurried(frame: Uint8Array): boolean {
-  return frame[REQUEST_OPCODE_AT] === OP_FENCE && frame[REQUEST_ENCODING_AT] === UNHURRIED;
+/** Whether the sender's topology is outdated. If so, the present owners are asked to repair. */
+export function isOutdated(
+  { view: { topology }, progress }: Pick<NodeContext, 'view' | 'progress'>,
+  { epoch }: EpochFence,
+): boolean {
+  if (topology === undefined || epoch >= topology.epoch) return false;
+  // During a migration, the repair that follows its commit covers late writes.
+  if (topology.previous === undefined) progress.wakeups.markLateWrites();
+  return true;
 }
 
 /** Decodes the fence at the start of `frame`; undefined if it is absent or malformed. */

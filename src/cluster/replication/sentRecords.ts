@@ -3,7 +3,7 @@
  * readers past the records that need no sending, and tells when the fan-out must read the others.
  */
 import type { FeedReader } from '../../store/feedReader.js';
-import { ACK_DELAY_MS } from './ackCollector.js';
+import { ACK_DELAY_MS } from './directLink.js';
 import type { NodeContext } from './nodeContext.js';
 
 export interface SentRecordsDeps extends Pick<NodeContext, 'clock' | 'view' | 'progress'> {

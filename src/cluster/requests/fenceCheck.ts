@@ -10,7 +10,7 @@ import { RequestReader } from '../../protocol/requestReader.js';
 import { responseMessage } from '../../protocol/response.js';
 import { STATUS } from '../../protocol/status.js';
 import { OP_FENCE, REQUEST_OPCODE_AT } from '../../protocol/wire.js';
-import { decodeFence } from '../replication/epochFence.js';
+import { decodeFence, isOutdated } from '../replication/epochFence.js';
 import type { RequestContext } from './requestContext.js';
 
 export function isFenced(frame: Uint8Array): boolean {
@@ -19,26 +19,24 @@ export function isFenced(frame: Uint8Array): boolean {
 
 /** Takes a peer's fenced frame and returns the requests to execute, if any. */
 export function checkFence(
-  { view, progress, deliver }: Pick<RequestContext, 'view' | 'progress' | 'deliver'>,
+  deps: Pick<RequestContext, 'view' | 'progress' | 'deliver'>,
   session: Session,
   frame: Uint8Array,
 ): Uint8Array | undefined {
   const fence = decodeFence(frame);
-  const { topology } = view;
-  if (fence === undefined || topology === undefined) {
+  const { view, deliver } = deps;
+  if (fence === undefined || view.topology === undefined) {
     const status = fence === undefined ? STATUS.BAD_REQUEST : STATUS.UNAVAILABLE;
     for (const reader = new RequestReader(frame); reader.next(); )
       deliver(session, responseMessage({ id: reader.id, opcode: reader.opcode, status }));
     return undefined;
   }
-  const { id, epoch, end } = fence;
-  const isOutdated = epoch < topology.epoch;
-  // During a migration, the repair that follows its commit covers late writes.
-  if (isOutdated && topology.previous === undefined) progress.wakeups.markLateWrites();
+  const { id, end } = fence;
+  const isLate = isOutdated(deps, fence);
   if (view.hasPrimaries) {
-    const status = isOutdated ? STATUS.UNAVAILABLE : STATUS.OK;
+    const status = isLate ? STATUS.UNAVAILABLE : STATUS.OK;
     deliver(session, responseMessage({ id, opcode: OP_FENCE, status }));
-  } else if (isOutdated)
+  } else if (isLate)
     deliver(session, responseMessage({ id, opcode: OP_FENCE, status: STATUS.VERSION_MISMATCH }));
   return end === frame.length ? undefined : frame.subarray(end);
 }

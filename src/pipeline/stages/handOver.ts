@@ -8,7 +8,7 @@
  * writes are held until it is done, and so are later ones of their sessions.
  */
 import { STATUS } from '../../protocol/status.js';
-import { STREAM } from '../../security/principal.js';
+import { isStream } from '../../security/principal.js';
 import { cacheRecordsOf, type FeedReader } from '../../store/feedReader.js';
 import type { StageWait } from '../monitoring/threadDelays.js';
 import type { Session } from '../sessions/session.js';
@@ -92,7 +92,7 @@ export class HandOver implements Stage {
 
   response(session: Session, responses: Uint8Array, closeCode: number): boolean {
     // Two nodes would wait for each other if they held the responses to their replicated writes.
-    const isOfOthers = responses === session.relayedResponses || session.principal === STREAM;
+    const isOfOthers = responses === session.relayedResponses || isStream(session.principal);
     const isFree = isOfOthers || this.handOver();
     const wait = isFree || !acknowledgesWrite(responses) ? undefined : this.#latest;
     if (wait === undefined && !this.#held.holds(session))

@@ -41,7 +41,7 @@ import {
   REQUEST_OPCODE_AT,
 } from '../../protocol/wire.js';
 import { ClientPrincipal } from '../../security/clientPrincipal.js';
-import { UNAUTHENTICATED } from '../../security/principal.js';
+import { RECORD_STREAM, UNAUTHENTICATED } from '../../security/principal.js';
 import { closeCounter, closeReason } from './closeCodes.js';
 import type { Handshake, HandshakeResult, Initiator } from './handshake.js';
 import { DROPPED, type Progress, SENT, type Socket } from './socket.js';
@@ -184,7 +184,7 @@ export class Connection extends Session {
   #holdAfterFreeze(bytes: Uint8Array): boolean {
     const before = this.#freezes;
     this.#freezes = this.#deps.countFreezes();
-    if (this.#freezes !== before && this.isAuthenticated) {
+    if (this.#freezes !== before && this.isAuthenticated && this.principal !== RECORD_STREAM) {
       this.#unconfirmed ??= { frames: [], bytes: 0 };
       // The pong repeats this payload, so that one from before the freeze is not taken for it.
       const payload = Uint8Array.of(this.#freezes >> 8, this.#freezes);

@@ -38,9 +38,9 @@ export class ArenaSplitter {
    * Groups the leading single-arena requests of `frame` and returns their total length. `stop`
    * tells why splitting ended.
    */
-  split(frame: Uint8Array): number {
+  split(frame: Uint8Array, permissions = 0): number {
     copyShared(this.#memory, this.#frameAt, frame);
-    return this.#core.functions.split(frame.length, this.#arenas) >>> 0;
+    return this.#core.functions.split(frame.length, this.#arenas, permissions) >>> 0;
   }
 
   /**

@@ -41,6 +41,7 @@ export class SplitLane extends ResponseJoiner implements StoreLane {
   readonly index: number;
   readonly arenaLanes: readonly Lane[];
   readonly #splitter: ArenaSplitter;
+  readonly #recordsBit: number;
   #barrier: Barrier | undefined;
   /** The arena to execute first; rotated so that busy arenas do not starve the others. */
   #first = 0;
@@ -52,6 +53,7 @@ export class SplitLane extends ResponseJoiner implements StoreLane {
     super(first.constant('MESSAGE_BYTES_MAX'));
     this.index = index;
     this.arenaLanes = arenas.map((arena) => arena.openLane(index));
+    this.#recordsBit = first.constant('PERMISSION_RECORDS');
     const { module } = first.handle;
     this.#splitter = new ArenaSplitter(module, arenas.length, first.geometry.inboxBytes);
   }
@@ -64,7 +66,8 @@ export class SplitLane extends ResponseJoiner implements StoreLane {
 
   push(connection: number, permissions: number, arrivalMs: number, bytes: Uint8Array): boolean {
     if (this.#barrier !== undefined) return false;
-    const arena = arenaOfFrame(bytes, this.arenaLanes.length);
+    const hasRecords = (permissions & this.#recordsBit) !== 0;
+    const arena = hasRecords ? NO_ARENA : arenaOfFrame(bytes, this.arenaLanes.length);
     const pushed =
       arena === NO_ARENA
         ? this.#pushParts({ connection, permissions, arrivalMs, bytes })
@@ -78,7 +81,7 @@ export class SplitLane extends ResponseJoiner implements StoreLane {
     const { connection, permissions, arrivalMs, bytes } = request;
     const splitter = this.#splitter;
     if (bytes.length > splitter.frameBytesMax) return false;
-    const taken = splitter.split(bytes);
+    const taken = splitter.split(bytes, permissions);
     const { arenaLanes } = this;
     for (let arena = 0; arena < arenaLanes.length; arena++) {
       if (splitter.partBytes(arena) > (arenaLanes[arena] as Lane).freeBytes) return false;

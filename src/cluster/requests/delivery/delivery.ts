@@ -37,7 +37,7 @@ import { STATUS } from '../../../protocol/status.js';
 import { readText } from '../../../protocol/text.js';
 import { FLAG_VERSION, OP_CHECK_REPLICA, RESPONSE_VERSION } from '../../../protocol/wire.js';
 import type { Member } from '../../../topology/topology.js';
-import { ACK_DELAY_MS } from '../../replication/ackCollector.js';
+import { ACK_DELAY_MS } from '../../replication/directLink.js';
 import type { NodeContext } from '../../replication/nodeContext.js';
 import { ProgressPoller } from '../../replication/progressPoller.js';
 import {

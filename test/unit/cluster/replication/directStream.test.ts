@@ -1,15 +1,18 @@
 /** A thread's own stream to a peer, together with the fan-out that takes over from it. */
 import { expect, test } from 'vitest';
+import { FEATURES } from '../../../../src/base/clusterVersion.js';
 import { seededRandom } from '../../../../src/base/random.js';
 import { DirectStream } from '../../../../src/cluster/replication/directStream.js';
-import { decodeFence, isUnhurried } from '../../../../src/cluster/replication/epochFence.js';
+import { decodeFence, isQuiet } from '../../../../src/cluster/replication/epochFence.js';
 import type { PeerCredentials } from '../../../../src/cluster/transport/peerCredentials.js';
 import type { PeerLinkDeps } from '../../../../src/cluster/transport/peerLink.js';
 import { responseMessage } from '../../../../src/protocol/response.js';
 import { ResponseReader } from '../../../../src/protocol/responseReader.js';
 import { STATUS } from '../../../../src/protocol/status.js';
 import { OP_MERGE } from '../../../../src/protocol/wire.js';
+import type { Topology } from '../../../../src/topology/topology.js';
 import { ManualTimers } from '../../../support/manualTimers.js';
+import { streamRecords } from '../../../support/records.js';
 import { replayLine, seed } from '../../../support/seed.js';
 import { upTo } from '../../../support/stores.js';
 import { Pair } from '../support/pair.js';
@@ -23,9 +26,14 @@ class Thread extends Pair {
   readonly stream: DirectStream;
   readonly timers = new ManualTimers();
   link!: PeerLinkDeps;
+  isUp = false;
 
   constructor() {
     super();
+    this.view.setTopology({
+      ...(this.view.topology as Topology),
+      clusterVersion: FEATURES.recordStreams,
+    });
     const makeLink = (deps: PeerLinkDeps) => {
       this.link = deps;
       return { up: true, failed: false, start: () => this.connect(), drop() {}, stop() {} };
@@ -45,6 +53,8 @@ class Thread extends Pair {
   }
 
   connect(): void {
+    if (this.isUp) return;
+    this.isUp = true;
     this.link.onUp((frame) => this.direct.push(frame.slice()), undefined);
   }
 
@@ -58,10 +68,13 @@ class Thread extends Pair {
     const frame = this.direct.shift();
     const fence = frame && decodeFence(frame);
     if (!frame || !fence) return;
+    this.peer.nowMs = this.node.nowMs;
     const messages =
       status === undefined
-        ? this.peer.send(frame.subarray(fence.end)).map(({ bytes }) => bytes)
-        : [responseMessage({ id: fence.id, opcode: OP_MERGE, status })];
+        ? streamRecords(this.peer, frame.subarray(fence.end)).map(({ bytes }) => bytes)
+        : [responseMessage({ id: 0, opcode: OP_MERGE, status })];
+    if (!isQuiet(frame))
+      messages.push(responseMessage({ id: fence.id, opcode: OP_MERGE, status: STATUS.OK }));
     for (const bytes of messages) {
       const reader = new ResponseReader();
       reader.reset(bytes);
@@ -69,9 +82,17 @@ class Thread extends Pair {
     }
   }
 
+  /** A connection loses its frames when it ends. */
+  disconnect(): void {
+    this.direct.length = 0;
+    this.isUp = false;
+    this.link.onDown();
+  }
+
   /** A tick of the replicator. Returns whether it has sent anything. */
   tick(afterMs: number): boolean {
     this.nowMs += afterMs;
+    this.timers.advance(afterMs);
     this.fanOut.pump(false);
     const frames = this.fannedOut.splice(0);
     for (const frame of frames) this.deliver(frame);
@@ -98,7 +119,7 @@ test('the fan-out sends a write that stays unconfirmed', () => {
 test('without its own link, a thread answers once the fan-out has sent the write', async () => {
   const thread = new Thread();
   thread.write('first');
-  thread.link.onDown();
+  thread.disconnect();
   const answered = new Promise<string | undefined>((resolve) => {
     expect(thread.write('k', 'v', () => resolve(thread.peer.get('k')))).toBe(false);
   });
@@ -120,16 +141,32 @@ test('a write that a client waits for is acknowledged without the fan-out', () =
   const early = thread.stream.hurry(() => {});
   const turn = thread.stream.hurry(() => thread.write('awaited'));
   thread.write('behind it');
-  expect(thread.direct.map(isUnhurried)).toEqual([true, false, false, false]);
+  expect(thread.direct.map(isQuiet)).toEqual([true, false, false, true]);
   const applied = (): boolean[] => [early, turn].map((it) => thread.stream.hasApplied('b', it));
+  thread.answer();
   expect(applied()).toEqual([false, false]);
   thread.answer();
   expect(applied()).toEqual([true, false]);
-  thread.direct.shift();
   thread.answer();
   expect([...applied(), thread.fannedOut.length]).toEqual([true, true, 0]);
-  thread.write('after it');
-  expect(thread.direct.map(isUnhurried)).toEqual([false, true]);
+});
+
+test('unless a client waits, a link asks for one acknowledgement at a time', () => {
+  const thread = new Thread();
+  thread.write('first');
+  thread.tick(40);
+  thread.write('second');
+  thread.tick(40);
+  expect(thread.direct.map(isQuiet)).toEqual([false, true]);
+  thread.answer();
+  thread.answer();
+  thread.tick(20);
+  thread.answer();
+  expect([thread.tick(500), thread.allAcked, thread.peer.get('second')]).toEqual([
+    false,
+    true,
+    'v',
+  ]);
 });
 
 test('the peer gets every write, and counts only then, whichever frames are lost', () => {
@@ -139,9 +176,7 @@ test('the peer gets every write, and counts only then, whichever frames are lost
   const faults = [STATUS.BUSY, STATUS.BEHIND, STATUS.VERSION_MISMATCH];
   const steps: (() => unknown)[] = [
     () => thread.answer(faults[random.below(faults.length)]),
-    () => thread.direct.shift(),
-    () => thread.direct.reverse(),
-    () => thread.link.onDown(),
+    () => thread.disconnect(),
     () => thread.fanOut.pump(),
     ...upTo(4).flatMap(() => [() => thread.connect(), () => thread.tick(random.below(40))]),
     ...upTo(30).map(() => () => thread.answer()),
@@ -156,11 +191,6 @@ test('the peer gets every write, and counts only then, whichever frames are lost
         thread.stream.hurry(() => {}),
       );
     if (random.below(2) === 0) thread.stream.flush(() => {});
-    // A connection that has lost a frame is closed soon.
-    if (n % 40 === 0) {
-      thread.link.onDown();
-      thread.connect();
-    }
     steps[random.below(steps.length)]?.();
     for (const [last, turn] of turns) {
       if (!thread.stream.hasApplied('b', turn)) continue;

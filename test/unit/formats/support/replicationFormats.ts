@@ -2,6 +2,12 @@
 
 import { requestsOf } from '../../../../src/cluster/repair/batches.js';
 import {
+  decodeFence,
+  encodeFence,
+  isQuiet,
+  setQuiet,
+} from '../../../../src/cluster/replication/epochFence.js';
+import {
   decodeReplicaResponse,
   mergeRequest,
   quorumPeekRequest,
@@ -16,6 +22,7 @@ import { pack, TINY_TREES } from '../../../support/collections.js';
 import { describeKey, edit, transact } from '../../../support/edits.js';
 import type { Operation } from '../../../support/elements.js';
 import { decodeElements } from '../../../support/packedElements.js';
+import { recordOf, streamRecords } from '../../../support/records.js';
 import { MIB, Rig, START_MS } from '../../../support/rig.js';
 import { bytesOf, KEY, responseIn, VERSION } from './fixtures.js';
 import type { Format, Sample, Samples } from './golden.js';
@@ -68,6 +75,30 @@ function writeSample(request: Uint8Array | ((rig: Rig) => void), meaning: unknow
   };
   return { write, read: applyToReplica, meaning };
 }
+
+/** A frame of a thread's stream, with a put and an edit. */
+const RECORDS: Sample = {
+  write: () => {
+    const rig = replica();
+    rig.store.publish(true, 'log');
+    const feed = rig.arena.openFeed(0);
+    rig.send(frameOf(wire.OP_SET, { key: KEY, value: 'new' }));
+    edit(rig, wire.TYPE_SET, SET.key, [{ kind: 'put', member }]);
+    const fence = encodeFence(1, 'a', 6);
+    setQuiet(fence, true);
+    const parts = [fence];
+    // The padding of a record has whatever was in the ring.
+    while (feed.next())
+      parts.push(recordOf(feed).fill(0, feed.valueAt + feed.valueLength - feed.recordAt));
+    return Buffer.concat(parts);
+  },
+  read: (bytes) => {
+    const rig = replica();
+    streamRecords(rig, bytes.subarray(decodeFence(bytes)?.end));
+    return [isQuiet(bytes), contentsOf(rig)];
+  },
+  meaning: [true, ['new', 21]],
+};
 
 const ITEM: ReplicaResponse = {
   id: 'a',
@@ -154,6 +185,7 @@ const EDITS: Samples = {
 };
 
 export const REPLICATION_FORMATS: readonly Format[] = [
+  { name: 'record-stream', samples: { 'quiet frame': RECORDS } },
   {
     name: 'replication',
     samples: {
