@@ -35,6 +35,7 @@ const COMMAND_PACKAGES = ['@peculiar/x509', 'cli-progress', 'cli-table3', 'hdr-h
 const OPTIONAL_PACKAGES = ['bufferutil', 'utf-8-validate'];
 /** `buildLua.mjs` uses this one file of a package that would install 5 MiB. */
 const LUA = resolve('node_modules/wasmoon-lua5.1/dist/liblua5.1.wasm');
+const AWS_LICENSE = resolve('node_modules/@aws-sdk/client-s3/LICENSE');
 
 /** Rolldown would give most of these small, widely shared modules a file of their own. */
 const GROUPS = [
@@ -51,6 +52,7 @@ const ALIASES = {
 
 function isExternal(specifier, importer) {
   if (importer === undefined || isAbsolute(specifier)) return false;
+  if (specifier === '#s3') return true;
   if (/^(\.|\0|#|node:)/.test(specifier)) return false;
   if (importer.includes('node_modules')) return OPTIONAL_PACKAGES.includes(specifier);
   return ![...BUNDLED_PACKAGES, ...COMMAND_PACKAGES].includes(specifier);
@@ -99,6 +101,33 @@ async function convertWs() {
 }
 
 /**
+ * Bundles the part of the AWS SDK that backups use, for the command and for `orlop/server`. The
+ * packages would install 18 MiB. This one file is minified, because it is still large.
+ */
+async function bundleS3() {
+  const user = readFileSync('src/persistence/backup/s3Storage.ts', 'utf8');
+  const names = new Set(user.match(/(?<=(new|instanceof) s3\.)\w+/g));
+  const entry = resolve('s3.js');
+  const source = `export { ${[...names].join(', ')} } from '@aws-sdk/client-s3';`;
+  const { output } = await build({
+    input: entry,
+    platform: 'node',
+    // Only the ES modules of the SDK can be shaken.
+    resolve: { mainFields: ['module', 'main'], conditionNames: ['module', 'node', 'import'] },
+    plugins: [
+      {
+        name: 'entry',
+        resolveId: (id) => (id === entry ? id : null),
+        load: (id) => (id === entry ? source : null),
+      },
+    ],
+    checks: { bundlerTimings: false, ineffectiveDynamicImport: false },
+    output: { file: join(OUT, 's3.js'), codeSplitting: false, minify: true, comments: false },
+  });
+  return output;
+}
+
+/**
  * Builds the entry points that `require` gets where it cannot load an ES module: in Jest, and
  * before Node 20.19. They share their common code, and so the error classes.
  */
@@ -136,6 +165,8 @@ function licenseOf(folder) {
     ...own.map((one) => join(folder, one)),
     join('scripts', 'licenses', `${name}.txt`),
   ];
+  // A few packages of the AWS SDK lack the license that all of them share.
+  if (own.length === 0 && name.startsWith('@aws-sdk/')) paths.push(AWS_LICENSE);
   const texts = paths.filter(existsSync).map((path) => readFileSync(path, 'utf8').trim());
   if (texts.length === 0) throw new Error(`${name} was bundled without its license`);
   return `${name} ${version} (${license})\n\n${texts.join('\n\n')}\n`;
@@ -150,5 +181,5 @@ function writeLicenses(chunks) {
 }
 
 rmSync(OUT, { recursive: true, force: true });
-writeLicenses((await Promise.all(Object.entries(PROGRAMS).map(bundle))).flat());
+writeLicenses((await Promise.all([...Object.entries(PROGRAMS).map(bundle), bundleS3()])).flat());
 await Promise.all([convertWs(), buildCommonJs()]);

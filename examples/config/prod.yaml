@@ -117,6 +117,16 @@ fsync: everysec
 # Keep evicted values of 256 bytes or more readable on disk, up to this size.
 # tier: ssd:100gb
 
+# ---- Backups ------------------------------------------------------------------------------------
+# A folder, or s3://BUCKET/PATH. Without it, the cluster takes no backups by itself.
+# backup-target: /var/backups/orlop
+
+# The schedule is a cron expression, by default "0 3 * * *".
+# backup-schedule: "@daily"
+# backup-time-zone: UTC
+# backup-keep: 7
+# backup-timeout: 1h
+
 # ---- Cluster ------------------------------------------------------------------------------------
 # Seed nodes, by gossip port; the list may include this node. The file and DNS names are re-read
 # periodically.

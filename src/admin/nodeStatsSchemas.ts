@@ -40,6 +40,22 @@ export function shardReportOf({ role, isMember, voters, ...report }: ShardStatus
 
 const WORK_PROGRESS = z.object({ share: count, remainingMs: count.optional() });
 
+const BACKUP_REPORT = z.object({
+  /** A node is unavailable while it stops, or while another call of it uses the target. */
+  state: z.enum(['idle', 'running', 'unavailable']),
+  /** When the next backup is due, as a Unix time. It is in the past until one has succeeded. */
+  dueMs: count,
+  /** The newest backup of any node. */
+  last: z.object({ location: z.string(), startedMs: count, bytes: count }).optional(),
+  /** The latest of this node's attempts since then, and their number. */
+  failure: z.object({ atMs: count, count, reason: z.string() }).optional(),
+  /** The reason of that failure, or else why the node cannot list the target. */
+  problem: z.string().optional(),
+});
+
+/** A node's knowledge of the scheduled backups. */
+export type BackupReport = DocumentOf<typeof BACKUP_REPORT>;
+
 const NODE_STATS = z.object({
   keys: count,
   /** See `StrayKeys`. */
@@ -96,6 +112,8 @@ const NODE_STATS = z.object({
   ignoredSettings: lenient(z.array(z.string())),
   instanceId: z.string().optional(),
   shards: z.array(SHARD_REPORT).optional(),
+  /** Absent if the node has no `backup-target`. */
+  backups: lenient(BACKUP_REPORT),
   remotes: lenient(listOf(z.custom<RemoteReport>(isRemoteReport))),
 });
 

@@ -31,6 +31,7 @@ import {
   type Topology,
 } from '../topology/topology.js';
 import { clusterVersionOf, highestCommonVersion, versionsOf } from '../topology/versions.js';
+import { backupWarnings, statusBackupsOf } from './backupStatus.js';
 import { type BalanceSources, balanceWarnings, unshardedWarnings } from './balanceWarnings.js';
 import type { NodeStats } from './nodeStatsSchemas.js';
 import { statusRemotesOf } from './remoteStatus.js';
@@ -445,9 +446,11 @@ export function statusDocument(all: StatusSources): StatusDocument {
     balanceWarnings,
     unshardedWarnings,
     ignoredWarnings,
+    backupWarnings,
   ].flatMap((of) => of(sources));
   warnings.push(...nodeTexts(sources, 'quotaWarnings'));
   const reports = [...sources.stats.values()].flatMap(({ remotes = [] }) => remotes);
+  const backups = statusBackupsOf(sources.stats);
   const hashed = (topology?.partitioner ?? 'hash') === 'hash';
   return {
     cluster_name: cluster,
@@ -472,6 +475,7 @@ export function statusDocument(all: StatusSources): StatusDocument {
     },
     shards: sources.shards?.map(statusShardOf) ?? [],
     ...(reports.length > 0 && { remotes: statusRemotesOf(reports, topology) }),
+    ...(backups && { backups }),
     health: { ...healthOf(sources, availability), ...(warnings.length > 0 && { warnings }) },
   };
 }

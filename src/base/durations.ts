@@ -3,7 +3,7 @@ import { consistsOf, DIGITS, skipCharacters } from './characters.js';
 import { InputError } from './errors.js';
 
 export const MS_PER_S = 1000;
-const MINUTE_MS = 60 * MS_PER_S;
+export const MINUTE_MS = 60 * MS_PER_S;
 export const HOUR_MS = 60 * MINUTE_MS;
 export const DAY_MS = 24 * HOUR_MS;
 

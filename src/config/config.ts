@@ -276,6 +276,17 @@ export interface LogOutputsConfig {
   readonly loki: LokiConfig | undefined;
 }
 
+/** Scheduled backups. */
+export interface BackupConfig {
+  /** A folder, or an S3 URL. */
+  readonly target: string;
+  /** A cron expression. */
+  readonly schedule: string;
+  readonly timeZone: string;
+  readonly keep: number;
+  readonly timeoutMs: number;
+}
+
 /** Sources of a value, in order of precedence. */
 export const ORIGINS = ['runtime', 'flag', 'environment', 'file', 'default'] as const;
 
@@ -346,6 +357,8 @@ export interface Config {
   readonly dataKeys?: readonly Uint8Array[];
   /** Disk tier: evicted values stay readable while the data log is within this size. */
   readonly tierBytes?: number;
+  /** Without it, this node takes no scheduled backups. */
+  readonly backups?: BackupConfig;
   /** The token of one administrator. Without it, users and JWTs, every client is one. */
   readonly authToken?: string;
   readonly usersFile?: string;

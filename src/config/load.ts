@@ -9,6 +9,7 @@
 import { InputError, messageOf } from '../base/errors.js';
 import { parseHostPort } from '../base/hosts.js';
 import { mapAll, runAll, throwProblems } from '../base/problems.js';
+import { toBackupConfig } from './backupSettings.js';
 import type { ClusterConfig, Config, Origin, ProcessBudget, ResolvedSetting } from './config.js';
 import { ORIGINS, PORT_PROTOCOLS, type ProtocolPorts } from './config.js';
 import { toDiscoveryConfig } from './discoverySettings.js';
@@ -278,6 +279,7 @@ function toConfig(values: Values, budget: ProcessBudget): Omit<Config, 'settings
     onDiskFull: values['on-disk-full'],
     dataFileBytes: values['data-file-size'],
     ...optional('tierBytes', values.tier),
+    ...optional('backups', toBackupConfig(values)),
     ...optional('authToken', values['auth-token']),
     ...optional('usersFile', values['users-file']),
     ...optional('jwt', toJwtConfig(values)),

@@ -7,6 +7,7 @@
 import { HOUR_MS } from '../base/durations.js';
 import { formatSizeExactly, GIB, MIB } from '../base/sizes.js';
 import { DEFAULT_MAX_WORK, MAX_MAX_WORK, MIN_MAX_WORK } from '../base/workBudget.js';
+import { backupSettings } from './backupSettings.js';
 import { clusterSettings } from './clusterSettings.js';
 import {
   ARENAS_MAX,
@@ -262,6 +263,7 @@ const TOPICS = {
   Network: network,
   'Memory and eviction': store,
   Persistence: data,
+  Backups: backupSettings,
   TLS: tlsSettings,
   'Access control': { ...access, ...securitySettings },
   Cluster: clusterSettings,

@@ -4,6 +4,7 @@ import { InputError } from '../base/errors.js';
 import { largeStagingBytes, maxFrameBytes, WORKSPACE_BYTES } from '../base/frameLimit.js';
 import { parseHostPort } from '../base/hosts.js';
 import { formatSize, MIB } from '../base/sizes.js';
+import { toBackupConfig } from './backupSettings.js';
 import { checkProtectedMode, isLoopback } from './bindAddress.js';
 import { ARENAS_MAX, laneBytes, PORT_PROTOCOLS, type ProcessBudget } from './config.js';
 import { toDiscoveryConfig } from './discoverySettings.js';
@@ -263,4 +264,5 @@ export const RULES: readonly Rule[] = [
   toDiscoveryConfig,
   toRemoteConfigs,
   toLogOutputs,
+  toBackupConfig,
 ];

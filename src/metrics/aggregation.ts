@@ -3,6 +3,7 @@
  * which members responded, so that a partial sum is not mistaken for the total.
  */
 import { deflateRawSync, inflateRawSync } from 'node:zlib';
+import { BACKUP_PREFIX } from './backupFamilies.js';
 import { type Family, labelled, type Sample } from './family.js';
 import { STRONG_PREFIX } from './strongFamilies.js';
 
@@ -85,6 +86,8 @@ function combine(name: string, a: number, b: number): number {
   if (name === 'orlop_remote_up') return Math.min(a, b);
   // Offsets of opposite signs would cancel out.
   if (name === 'orlop_clock_skew_seconds') return Math.abs(a) >= Math.abs(b) ? a : b;
+  // All nodes describe the same backups.
+  if (name.startsWith(BACKUP_PREFIX)) return Math.max(a, b);
   // All replicas of a shard describe the same keys.
   return AGGREGATED_BY_MAX.has(name) || name.startsWith(STRONG_PREFIX) ? Math.max(a, b) : a + b;
 }

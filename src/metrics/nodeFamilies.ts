@@ -10,6 +10,7 @@ import { mergeHistograms, readHistogram } from '../base/latencyHistogram.js';
 import { residentBytes } from '../base/residentMemory.js';
 import { COUNTER, type SharedState, TIER_HISTOGRAM_AT } from '../pipeline/sharedState.js';
 import { RULES } from '../security/audit.js';
+import { backupFamilies } from './backupFamilies.js';
 import { clusterFamilies } from './clusterFamilies.js';
 import { databaseFamilies } from './databases.js';
 import { type Family, labelled, latencySamples, perItem, prefixed, scalar } from './family.js';
@@ -274,6 +275,7 @@ export function nodeFamilies(sources: MetricSources, snapshot: Snapshot): Family
     ...curveFamilies(sources),
     ...dataLogFamilies(snapshot),
     ...diskFamilies(snapshot),
+    ...backupFamilies(sources),
     ...logOutputFamilies(sources),
     ...(sources.cluster === undefined ? [] : clusterFamilies(sources.cluster)),
     ...(sources.cluster === undefined ? [] : replicationFamilies(sources.cluster)),

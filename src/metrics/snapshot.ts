@@ -49,6 +49,14 @@ export interface MetricSources {
   readonly estimator?: Pick<HitRatioEstimator, 'curve' | 'readsByPrefix'> | undefined;
   /** Undefined without TLS. */
   readonly tls?: Pick<TlsReloader, 'current'> | undefined;
+  /** The result is undefined if the node takes no scheduled backups. */
+  readonly backups?: () => BackupSource | undefined;
+}
+
+export interface BackupSource {
+  readonly dueMs: number;
+  readonly last?: { readonly startedMs: number; readonly bytes: number } | undefined;
+  readonly problem?: string | undefined;
 }
 
 export interface LogSource {

@@ -7,7 +7,7 @@ import { ClusterAdmin } from '../admin/admin.js';
 import type { DiagnosticsDeps, NodeDiagnostics } from '../admin/diagnostics/diagnostics.js';
 import { History } from '../admin/diagnostics/history.js';
 import type { InspectThreads } from '../admin/diagnostics/messages.js';
-import { type NodeStats, shardReportOf } from '../admin/nodeStatsSchemas.js';
+import { type BackupReport, type NodeStats, shardReportOf } from '../admin/nodeStatsSchemas.js';
 import {
   type AdminArgs,
   type AdminOperation,
@@ -72,6 +72,7 @@ export interface AdminServiceDeps extends Pick<DiagnosticsDeps, 'logLines'> {
   readonly thread: ServerThread;
   readonly askThreads: Supervisor['askAll'];
   readonly askEveryThread: Supervisor['askEvery'];
+  readonly backups: () => BackupReport | undefined;
   readonly recorder: PointInTimeSourceDeps['recorder'];
   readonly dataLog: Pick<DataLog, 'syncEvictions'> | undefined;
 }
@@ -105,7 +106,7 @@ export class AdminService {
     this.#deps = deps;
     const onFlush = (): void => deps.thread.sharedState.countScriptFlush();
     this.#scripts = new NodeScripts(onFlush, deps.thread.limits.tableBytes, sources.info.threads);
-    this.#sources = sources;
+    this.#sources = { ...sources, backups: deps.backups };
     const { store, lane, pipeline, view, progress } = deps.thread;
     const parts = { store, lane, pipeline, view, progress, recorder: deps.recorder };
     this.#copies = new PointInTimeSource({ ...systemRuntime, ...parts });
@@ -352,6 +353,7 @@ export class AdminService {
       ...this.#quotaHealth.report(quotaUsage, systemClock.monotonicMs()),
       threadIssue:
         shared.stuckThreads > 0 ? 'has a stuck I/O thread, and ignores its peers' : undefined,
+      backups: this.#deps.backups(),
       remotes: data?.remotes?.reports(),
       instanceId: cluster?.view.instanceId,
       shards: strong?.status().map(shardReportOf),

@@ -9,6 +9,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import type { Worker } from 'node:worker_threads';
 import type { Logger } from 'pino';
+import type { BackupScheduler } from '../admin/backupScheduler.js';
 import { fetchRemoteContacts } from '../admin/peerStats.js';
 import type { NotReadyReason } from '../admin/readiness.js';
 import { SettingsAdmin } from '../admin/settingsAdmin.js';
@@ -230,6 +231,7 @@ class RunningNode implements Node {
   #ports: PortListeners | undefined;
   #cluster: ClusterNode | undefined;
   #supervisor: Supervisor | undefined;
+  #backups: BackupScheduler | undefined;
   #closing: Promise<void> | undefined;
 
   constructor(config: Config, parts: NodeParts) {
@@ -365,6 +367,7 @@ class RunningNode implements Node {
 
     this.#log.level = next.logLevel;
     this.#events.configure(next.keyspaceEvents);
+    if (next.backups !== undefined) this.#backups?.configure(next.backups);
     if (hasNewQuotas) store.setQuotas(quotas);
     if (dataLog !== undefined) dataLog.walState.fsync = next.fsync;
     if (this.#cluster !== undefined) {
@@ -409,6 +412,7 @@ class RunningNode implements Node {
       settings: this.#settings,
       thread: this.#thread,
       recorder: this.#changeRecorder,
+      backups: () => this.#backups?.report(),
       dataLog: this.#parts.dataLog,
       askThreads: async (name, arg) => this.#supervisor?.askAll(name, arg) ?? [],
       askEveryThread: async (name, arg) => this.#supervisor?.askEvery(name, arg) ?? [],
@@ -440,6 +444,7 @@ class RunningNode implements Node {
     if (process.env[FAULT_INJECTION_ENV] === '1') process.on('SIGUSR2', this.#injectFailure);
     // A node that forms a cluster by itself is a member once it has saved the topology.
     await this.#cluster?.metadata.whenIdle();
+    await this.#scheduleBackups(!isEmpty);
     if (this.#isMember) await this.#becomeReady();
     else {
       const unsubscribe = this.#view.onTopology(() => {
@@ -451,6 +456,15 @@ class RunningNode implements Node {
     // The ports were bound earlier, because gossip announces them. A single node is ready by now.
     this.#ports?.serve();
     paceGarbage(this.#sharedState.counters(0));
+  }
+
+  /** Imported lazily, so that a node without scheduled backups pays nothing for them. */
+  async #scheduleBackups(hadData: boolean): Promise<void> {
+    if (this.#config.backups === undefined) return;
+    const { scheduleBackups } = await import('./scheduledBackups.js');
+    const { backups = this.#config.backups, cluster } = this.#settings.current.config;
+    const parts = { thread: this.#thread, cluster: this.#cluster, log: this.#log };
+    this.#backups = scheduleBackups(backups, { ...parts, clusterName: cluster.cluster, hadData });
   }
 
   /** Whether the node is a member of its cluster, or is standalone. */
@@ -636,6 +650,7 @@ class RunningNode implements Node {
     this.#log.info({ connections: this.#sharedState.connections }, 'stopping');
     this.#parts.notifier?.stopping(shutdownTimeoutMs(this.#config));
     this.#sharedState.state = DRAINING;
+    this.#backups?.stop();
     this.#listener?.stop();
     this.#ports?.stop();
     await this.#strong.handOver();
@@ -660,6 +675,7 @@ class RunningNode implements Node {
     this.#events.stop();
     this.#estimator?.stop();
     this.#changeRecorder.stop();
+    this.#backups?.stop();
     this.#adminService.stop();
     this.#settings.stop();
     this.#parts.security.stop();

@@ -21,6 +21,7 @@ describe('the metrics of a node with all features enabled', () => {
         ...['--memory', '32mb', '--max-value', '1mb'],
         ...['--data-dir', join(folder, 'data'), '--tier', 'ssd:512mb'],
         ...['--cluster-key', 'ab'.repeat(32), '--remote', 'west=ws://127.0.0.1:1'],
+        ...['--backup-target', join(folder, 'backups')],
         ...writeCertificate(folder, 'node', certificate),
       ],
     });

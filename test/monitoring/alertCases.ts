@@ -336,6 +336,12 @@ export const ALERT_CASES: Readonly<Record<string, readonly AlertCase[]>> = {
       ...reads('0+5400x100 0+5400x30', '0+600x100 0+600x30'),
     ),
   ],
+  OrlopBackupFailing: [
+    firing('every attempt', 17, CLUSTER, of('a', 'orlop_backup_failing', '0 1x17')),
+    firing('no attempt', 16, CLUSTER, of('a', 'orlop_backup_overdue_seconds', '22000+60x16')),
+    silent('a retry succeeds', 20, of('a', 'orlop_backup_failing', '0 1x5 0x15')),
+    silent('a long backup', 30, of('a', 'orlop_backup_overdue_seconds', '0+60x30')),
+  ],
   OrlopCertificateExpiresSoon: certificateCases(21),
   OrlopCertificateExpiryImminent: certificateCases(3),
   OrlopFailedLogins: [

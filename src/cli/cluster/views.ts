@@ -121,6 +121,14 @@ function versionText(status: StatusDocument): string[] {
   return [isUpgrading ? `${line}; not upgraded yet: ${behind.join(', ')}` : line];
 }
 
+function backupsText({ backups }: StatusDocument): string[] {
+  if (backups === undefined) return [];
+  const { last_success: time, location, bytes = 0, next, running_on: node } = backups;
+  const last = time === undefined ? 'none yet' : `${time}, ${formatSize(bytes)}, ${location}`;
+  const running = node === undefined ? '' : `, running on ${node}`;
+  return [`last backup: ${last}`, `next backup: due ${next}${running}`];
+}
+
 function statusText(status: StatusDocument): string {
   const { partitioning, health, distinct_keys: keys } = status;
   return [
@@ -130,6 +138,7 @@ function statusText(status: StatusDocument): string {
     ...rangesText(partitioning),
     ...summarizeUnsharded(status, ', '),
     ...versionText(status),
+    ...backupsText(status),
     '',
     nodesText(status),
     ...shardsText(status),

@@ -1,20 +1,20 @@
-/** `orlop backup`: streams a backup from a node, verifies it, and writes it to a file or pipe. */
-import { once } from 'node:events';
+/** `orlop backup`: streams a backup from a node, verifies it, and writes it to a file or to S3. */
 import { createWriteStream, existsSync } from 'node:fs';
-import { realpath, rename, rm, stat } from 'node:fs/promises';
+import { realpath, stat } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { pipeline as joined, type Writable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { createGzip } from 'node:zlib';
 import { Option } from 'commander';
 import { InputError } from '../../base/errors.js';
-import { systemRandom } from '../../base/random.js';
 import { formatSize } from '../../base/sizes.js';
 import { readKeyFile } from '../../config/keys.js';
 import { BackupReader } from '../../persistence/backup/backupReader.js';
+import { writeAtomically } from '../../persistence/backup/folderStorage.js';
 import { DataKeys, NO_KEYS } from '../../persistence/disk/encryption.js';
 import { startInMemoryBackup } from '../backup/inMemoryBackup.js';
 import { requestBackup } from '../backup/requestBackup.js';
+import { s3ObjectOf } from '../backup/s3Object.js';
 import { addConnectionFlags, type ConnectionFlags } from '../connectionFlags.js';
 import { type CliCommand, print, type Shell, warn } from '../context.js';
 import { counted, jsonText } from '../formatValue.js';
@@ -38,6 +38,7 @@ Examples:
   orlop backup cache.orlop
   orlop backup cache.orlop.gz                 compressed, because of the .gz suffix
   orlop backup "$(date +%F).orlop" --url cache-1:7700
+  orlop backup s3://backups/cache.orlop       with the credentials that the AWS tools would use
   orlop backup cache.orlop --data-key-file /etc/orlop/data-key
   orlop backup cache.orlop --plain            unencrypted, even if the data log is encrypted
   orlop backup cache.orlop --node             only the keys that this node holds
@@ -54,9 +55,6 @@ The node must reach a majority of the owners of every key, or the backup fails.
 
 Every backup includes a snapshot of each shard of the strong keyspace. It fails if a shard has no
 leader; --incomplete leaves out such shards, with a warning.`;
-
-/** With the default, the download would pause for each write. */
-const WRITE_BUFFER_BYTES = 1024 * 1024;
 
 type Totals = Record<'items' | 'bytes', number>;
 
@@ -104,23 +102,7 @@ export async function writeOutput(
   if (existing !== undefined && !existing.isFile()) return write(createWriteStream(resolved));
   if (!existsSync(dirname(resolved)))
     throw new InputError(`the directory of ${file} does not exist: create it first`);
-  // The name is random because another backup to the same file may be in progress.
-  const tempPath = `${resolved}.${Buffer.from(systemRandom.bytes(6)).toString('hex')}.part`;
-  const target = createWriteStream(tempPath, {
-    mode: 0o600,
-    flush: true,
-    highWaterMark: WRITE_BUFFER_BYTES,
-  });
-  try {
-    // Otherwise a write that fails at once could be cleaned up before the file is created.
-    await once(target, 'open');
-    await write(target);
-    await rename(tempPath, resolved);
-  } catch (error) {
-    // Ignore a failed cleanup, so that it does not mask the original error.
-    await rm(tempPath, { force: true }).catch(() => undefined);
-    throw error;
-  }
+  await writeAtomically(resolved, write);
 }
 
 async function openBackup(shell: Shell<BackupFlags>, totals: Totals): Promise<Chunks> {
@@ -137,13 +119,16 @@ async function openBackup(shell: Shell<BackupFlags>, totals: Totals): Promise<Ch
 
 async function backup(shell: Shell<BackupFlags>, file: string): Promise<void> {
   const totals = { items: 0, bytes: 0 };
+  const object = await s3ObjectOf(file);
+  if (object?.name === '') throw new InputError(`${file} is a folder: name a file in it`);
   const output = await openBackup(shell, totals);
-  const isCompressed = shell.flags.gzip ?? file.endsWith('.gz');
+  const isCompressed = shell.flags.gzip ?? (object?.name ?? file).endsWith('.gz');
   const compressed = isCompressed
     ? joined(output, createGzip({ level: 1 }), () => undefined)
     : output;
   const chunks = countBytes(compressed, totals);
   if (file === '-') await pipeline(chunks, shell.stdout, { end: false });
+  else if (object !== undefined) await object.storage.write(object.name, chunks);
   else await writeOutput(file, (target) => pipeline(chunks, target));
   const { items, bytes } = totals;
   const report = file === '-' ? warn : print;
@@ -154,7 +139,7 @@ async function backup(shell: Shell<BackupFlags>, file: string): Promise<void> {
 export function define(command: CliCommand): void {
   addConnectionFlags(command)
     .description('Writes all items of a cluster to a file while it keeps serving.')
-    .argument('<file>', 'output file, or - for standard output')
+    .argument('<file>', 'output file, s3://BUCKET/KEY, or - for standard output')
     .option('--cluster', 'back up the whole cluster, which is the default')
     .addOption(new Option('--node', 'back up only the node at --url').conflicts('cluster'))
     .option(

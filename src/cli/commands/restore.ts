@@ -44,6 +44,7 @@ const EXAMPLES = `
 Examples:
   orlop restore cache.orlop
   orlop restore cache.orlop.gz --url cache-2:7700
+  orlop restore 's3://backups/cache.orlop?endpoint=https://s3.example.com'
   orlop restore cache.orlop --merge           keeps items written after the backup
   orlop restore cache.orlop --database 3      only one database, and no strong keys
   orlop restore cache.orlop --prefix cart: --prefix wish:
@@ -238,7 +239,7 @@ export function define(command: CliCommand): void {
   const overwrite = new Option('--overwrite-strong', 'also set existing strong keys back');
   addDatabaseFlag(addConnectionFlags(command), 'all')
     .description('Restores the items of a backup to a cluster.')
-    .argument('<file>', 'backup file, optionally gzipped, or - for standard input')
+    .argument('<file>', 'backup file, optionally gzipped, s3://BUCKET/KEY, or - for standard input')
     .option('--prefix <prefix>', 'restore only the keys with this prefix; may be repeated', append)
     .option('--merge', 'keep the backup’s versions, so that newer items and deletes win')
     .addOption(overwrite.conflicts(['merge', 'database', 'node']))

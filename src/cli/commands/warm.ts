@@ -4,6 +4,7 @@ import { systemClock } from '../../base/clock.js';
 import { DATABASE_NUMBERS } from '../../base/databases.js';
 import { InputError } from '../../base/errors.js';
 import { systemTimers } from '../../base/timers.js';
+import { isS3Url } from '../../config/backupLocation.js';
 import { isFile } from '../backup/readBackup.js';
 import {
   addConnectionFlags,
@@ -54,7 +55,7 @@ async function openSource(shell: Shell<WarmFlags>): Promise<Source> {
   const databases = flags.database === undefined ? DATABASE_NUMBERS : [flags.database];
   // Strong keys belong to no database.
   const selectsStrong = flags.database === undefined && !flags.skipStrong;
-  if (from.includes('://')) {
+  if (from.includes('://') && !isS3Url(from)) {
     const sourceFlags: ConnectionFlags = {
       url: from,
       timeout,
@@ -74,7 +75,7 @@ async function openSource(shell: Shell<WarmFlags>): Promise<Source> {
     ];
     return { ...(isBulk ? bulkSource(sourceShell, byKey) : byKey), omissions };
   }
-  if (!(await isFile(from).catch(() => false)))
+  if (!isS3Url(from) && !(await isFile(from).catch(() => false)))
     throw new InputError('--from must be a backup file, or a URL such as orlop://HOST:7700');
   const backup = { file: from, keys: loadDataKeys(flags), shell };
   const { strongKeys, ...source } = await backupSource(backup, prefix, databases);
@@ -115,7 +116,7 @@ async function warm(shell: Shell<WarmFlags>): Promise<void> {
 export function define(command: CliCommand): void {
   addDatabaseFlag(addConnectionFlags(command), 'all')
     .description('Copies the keys that a cluster lacks from another cluster or from a backup.')
-    .requiredOption('--from <source>', 'a backup file, or the URL of a node, with its scheme')
+    .requiredOption('--from <source>', 'a backup file, s3://BUCKET/KEY, or the URL of a node')
     .option('--prefix <prefix>', 'copy only the keys with this prefix, and their tags')
     .option('--rate <keys>', 'the most keys per second; by default there is no limit')
     .option('--skip-strong', 'accept that strong keys are left out')

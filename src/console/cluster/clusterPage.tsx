@@ -28,6 +28,7 @@ import {
   SetCopies,
   Unshard,
 } from './actions.tsx';
+import { BackupsCard } from './backups.tsx';
 import { MigrationCard, RangesCard, usePartitioning } from './ownership.tsx';
 import { RemotesCard } from './remotes.tsx';
 import { Restore } from './restore.tsx';
@@ -129,7 +130,9 @@ function ClusterView({ status }: { status: StatusDocument }) {
     .sort((a, b) => a.color - b.color);
   return (
     <>
-      {status.health.overall !== 'healthy' && <Health health={status.health} />}
+      {(status.health.overall !== 'healthy' || status.backups?.failing) && (
+        <Health health={status.health} />
+      )}
       {data?.migrating && <MigrationCard partitioning={data} nodes={nodes} />}
       <Card
         title="Nodes"
@@ -146,6 +149,7 @@ function ClusterView({ status }: { status: StatusDocument }) {
           <Table label="nodes" columns={NODE_COLUMNS} rows={nodes} idOf={({ id }) => id} />
         </div>
       </Card>
+      {status.backups && <BackupsCard backups={status.backups} />}
       {status.remotes && <RemotesCard remotes={status.remotes} />}
       <div className="split">
         <Card

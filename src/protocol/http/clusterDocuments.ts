@@ -11,6 +11,7 @@ export type StatusDocument = DocumentOf<typeof schemas.ClusterStatus>;
 export type StatusNode = StatusDocument['nodes'][number];
 /** All but `shard` are null or empty if no node knows the shard. */
 export type StatusShard = StatusDocument['shards'][number];
+export type StatusBackups = NonNullable<StatusDocument['backups']>;
 export type StatusRemote = NonNullable<StatusDocument['remotes']>[number];
 
 /** `GET /cache/cluster/nodes`: the members as one node sees them. */

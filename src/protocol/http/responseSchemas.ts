@@ -582,12 +582,23 @@ export const ClusterStatus = z.object({
   })
     .optional()
     .describe('The clusters that this one replicates with; absent if there are none.'),
+  backups: z
+    .object({
+      last_success: string.optional().describe('The start of the last backup, in ISO 8601.'),
+      location: string.optional().describe('Its path or URL, as `orlop restore` takes it.'),
+      bytes: int.optional(),
+      next: string.describe('When the next is due. It is in the past until that has succeeded.'),
+      running_on: string.optional(),
+      failing: z.boolean().describe('The reasons are in `health.warnings`.'),
+    })
+    .optional()
+    .describe('Scheduled backups; absent if no node has a target.'),
   health: z.object({
     overall: string.describe('`healthy`, `rebalancing`, `degraded` or `unavailable`.'),
     issues: strings,
     warnings: strings
       .optional()
-      .describe('Unsafe or uneven configurations and filling quotas; absent if there are none.'),
+      .describe('Unsafe or uneven configurations, filling quotas and failing backups, if any.'),
   }),
 });
 

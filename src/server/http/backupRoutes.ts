@@ -4,11 +4,8 @@
  */
 
 import { mergeRejectionReason } from '../../admin/readiness.js';
-import { ALL_DATABASES, DATABASE_RULE, isDatabase } from '../../base/databases.js';
+import { DATABASE_RULE, isDatabase } from '../../base/databases.js';
 import { messageOf } from '../../base/errors.js';
-import { localBatchSender } from '../../cluster/repair/batches.js';
-import { incompleteReason } from '../../cluster/replication/completeness.js';
-import type { ReplicationProgress } from '../../cluster/shared/replicationProgress.js';
 import { DataKeys, NO_KEYS } from '../../persistence/disk/encryption.js';
 import { SALT_BYTES } from '../../persistence/format/fileHeader.js';
 import type { RecordCursor } from '../../persistence/format/record.js';
@@ -16,15 +13,18 @@ import type { LogLink } from '../../pipeline/executor.js';
 import { maxStoredFrameBytes } from '../../pipeline/sessions/limits.js';
 import { MISSING_SHARDS_HEADER, SKIPPED_NODES_HEADER } from '../../protocol/http/backupHeaders.js';
 import type { Principal } from '../../security/principal.js';
-import { Backup, type BackupContents } from '../backup/backup.js';
-import { ClusterItems } from '../backup/clusterItems.js';
+import { Backup } from '../backup/backup.js';
+import {
+  type BackupPlan,
+  describeSkipped,
+  type PlanDeps,
+  peersOf,
+  planBackup,
+} from '../backup/backupPlan.js';
 import { mayOutliveDelete } from '../backup/mergeForwarding.js';
-import { PointInTimeReader } from '../backup/pointInTimeReader.js';
 import { Restore } from '../backup/restore.js';
 import { RestoreBuffers } from '../backup/restoreBuffers.js';
 import { restoreSelection } from '../backup/restoreSelection.js';
-import { type SourceDeps, selectSources } from '../backup/sourceNodes.js';
-import { findUnavailableShards, type ShardSelection } from '../backup/strongShards.js';
 import type { HttpExchange, Reply, RouteHandlers } from './exchange.js';
 import { flagOf, parseDatabaseParameter } from './queryParameters.js';
 import { jsonReply, statusReply } from './replies.js';
@@ -34,18 +34,13 @@ const FLAGS = { backup: ['plain', 'incomplete'], restore: ['merge', 'overwrite_s
 const VALUES = { backup: ['scope'], restore: ['scope', 'database', 'prefix'] };
 const EMPTY_VALUE = /(^|&)\w+=(&|$)/;
 const ACCESS_ENDED = 'access has ended';
-const ONLY_THIS_NODE = 'to back up only this node, use --node (?scope=node over HTTP)';
 
 /** Maximum clock skew of merged versions on a standalone node. */
 const STANDALONE_MAX_SKEW_MS = 60_000;
 
-export interface BackupRoutesDeps extends RouteDeps {
+export interface BackupRoutesDeps extends RouteDeps, Pick<PlanDeps, 'progress' | 'forwarder'> {
   /** The data log, if persistence is on. Backups are encrypted with its key. */
   readonly log: LogLink | undefined;
-  /** Source of the clock skew and recovery state. Absent on a standalone node. */
-  readonly progress?: ReplicationProgress | undefined;
-  /** Absent on a standalone node. */
-  readonly forwarder?: SourceDeps['forwarder'] | undefined;
   /** Logs why a backup failed after its reply had started. */
   readonly onBackupFailed?: ((reason: string) => void) | undefined;
   /** Counts a streamed reply that has ended, in the metrics and the audit log. */
@@ -66,11 +61,6 @@ interface Options {
   readonly flags: readonly string[];
   readonly database: number | undefined;
   readonly prefixes: readonly string[];
-}
-
-/** The contents of a backup, and the response headers that name the parts left out. */
-interface Plan extends BackupContents {
-  readonly headers: Reply['headers'];
 }
 
 /** Returns the options of a request, or the reply that refuses it. */
@@ -100,14 +90,12 @@ function parseOptions(text: string, operation: keyof typeof FLAGS): Options | Re
   return { scope, flags, database, prefixes };
 }
 
-function describeSkipped({ count, skipped }: ShardSelection): string {
-  return skipped.length === count ? 'all' : skipped.join(', ');
-}
-
-function unavailableShardsReply(shards: ShardSelection): Reply {
-  const reason = `shards of the strong keyspace have no leader (${describeSkipped(shards)})`;
-  const hint = 'back up everything else with --incomplete (?incomplete over HTTP)';
-  return statusReply('UNAVAILABLE', `${reason}: ${hint}`);
+/** The headers name the parts that are left out. */
+function headersOf({ shards, skippedNodes }: BackupPlan): Reply['headers'] {
+  const headers: [string, string][] = [['content-type', 'application/octet-stream']];
+  if (shards.skipped.length > 0) headers.push([MISSING_SHARDS_HEADER, describeSkipped(shards)]);
+  if (skippedNodes.length > 0) headers.push([SKIPPED_NODES_HEADER, skippedNodes.join(', ')]);
+  return headers;
 }
 
 export class BackupRoutes {
@@ -149,21 +137,11 @@ export class BackupRoutes {
     }
   }
 
-  /** The way to the other nodes; undefined if this node is the whole cluster. */
-  #peers(): SourceDeps | undefined {
-    const { cluster: view, progress, forwarder, clock, timers, pipeline } = this.#deps;
-    const isAlone = view.topology !== undefined && view.peerIds.length === 0;
-    if (!progress || !forwarder || isAlone) return undefined;
-    const callLocal = pipeline.callLocal.bind(pipeline);
-    const sendLocalBatch = localBatchSender(pipeline.callLocalFrame.bind(pipeline));
-    return { view, progress, forwarder, clock, timers, callLocal, sendLocalBatch };
-  }
-
   #backup(exchange: HttpExchange, transfer: Transfer, options: Options): void {
     const { guard, reply } = this.#deps;
     const keys = options.flags.includes('plain') ? NO_KEYS : this.#keys;
     const resume = exchange.suspend();
-    const start = (plan: Plan | Reply): void => {
+    const start = (plan: BackupPlan | Reply): void => {
       let isStreaming = false;
       resume(() => {
         isStreaming = !('status' in plan);
@@ -178,50 +156,16 @@ export class BackupRoutes {
   }
 
   /** Checks nodes and shards first, because a reply that has started cannot report an error. */
-  async #plan({ scope, flags }: Options): Promise<Plan | Reply> {
-    const { pipeline, progress, cluster, store } = this.#deps;
-    const peers = scope === 'node' ? undefined : this.#peers();
-    const { topology } = cluster;
-    const mayLackKeys = flags.includes('incomplete');
-    const reason = peers || mayLackKeys ? undefined : incompleteReason(progress, cluster);
-    if (reason !== undefined) {
-      const hint = 'use another node, or accept that with --incomplete (?incomplete over HTTP)';
-      return statusReply('UNAVAILABLE', `${reason}, so its backup may lack keys: ${hint}`);
-    }
-    // Without a topology, either all shards are available or none is.
-    const count = topology?.shards?.length ?? 1;
-    const [selection, skipped] = await Promise.all([
-      peers && selectSources(peers),
-      findUnavailableShards(pipeline, count),
-    ]);
-    if (typeof selection === 'string')
-      return statusReply('UNAVAILABLE', `${selection}; ${ONLY_THIS_NODE}`);
-    const databases = cluster.durable | (peers ? 0 : store.durableDatabases);
-    const durable = new PointInTimeReader(
-      { ...this.#deps, self: cluster.self, selection },
-      databases,
-    );
-    if (durable.missing.size > 0) {
-      const ids = [...durable.missing].join(', ');
-      const reason = `masters of durable databases are unusable (${ids})`;
-      return statusReply('UNAVAILABLE', `${reason}: wait for their successors; ${ONLY_THIS_NODE}`);
-    }
-    const shards = { count, skipped };
-    if (skipped.length > 0 && !mayLackKeys) return unavailableShardsReply(shards);
-    const headers: [string, string][] = [['content-type', 'application/octet-stream']];
-    if (skipped.length > 0) headers.push([MISSING_SHARDS_HEADER, describeSkipped(shards)]);
-    if (selection?.skipped.length)
-      headers.push([SKIPPED_NODES_HEADER, selection.skipped.join(', ')]);
-    const others = ALL_DATABASES & ~databases;
-    const clusterItems = peers && selection && new ClusterItems(peers, selection, others).batches();
-    return { clusterItems, durable, shards, headers };
+  async #plan({ scope, flags }: Options): Promise<BackupPlan | Reply> {
+    const plan = await planBackup(this.#deps, scope ?? 'cluster', flags.includes('incomplete'));
+    return 'reason' in plan ? statusReply('UNAVAILABLE', plan.reason + plan.advice) : plan;
   }
 
   #release(backup: Transfer): void {
     if (this.#inProgress.get('backup') === backup) this.#inProgress.delete('backup');
   }
 
-  #stream(exchange: HttpExchange, transfer: Transfer, keys: DataKeys, plan: Plan): void {
+  #stream(exchange: HttpExchange, transfer: Transfer, keys: DataKeys, plan: BackupPlan): void {
     const { pipeline, clock, timers, random, count, corsHeaders, onBackupFailed } = this.#deps;
     let backup: Backup | undefined;
     exchange.onAborted(() => {
@@ -229,7 +173,7 @@ export class BackupRoutes {
       backup?.stop('the client disconnected');
     });
     exchange.stream(
-      { status: 200, headers: [...plan.headers, ...corsHeaders(exchange)] },
+      { status: 200, headers: [...headersOf(plan), ...corsHeaders(exchange)] },
       () => backup?.onDrain(),
       (stream) => {
         const done = (failure: Error | undefined): void => {
@@ -255,7 +199,7 @@ export class BackupRoutes {
   #restore(exchange: HttpExchange, transfer: Transfer, options: Options): void {
     const { scope, flags, database, prefixes } = options;
     const { log, limits, clock, reply, progress, cluster } = this.#deps;
-    const peers = this.#peers();
+    const peers = peersOf(this.#deps);
     const isPartial = scope === 'node' && peers !== undefined;
     const restore = new Restore({
       ...this.#deps,

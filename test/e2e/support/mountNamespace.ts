@@ -18,6 +18,11 @@ export function withResolverFile(path: string): string[] {
   return wrapperFor(`mount --bind '${path}' /etc/resolv.conf`);
 }
 
+/** A wrapper under which `folder` is an empty file system of this size. */
+export function withSmallDisk(folder: string, bytes: number): string[] {
+  return wrapperFor(`mount -t tmpfs -o size=${bytes} none '${folder}'`);
+}
+
 /** A wrapper that shows a cgroup memory limit. It is not enforced, so that a peak can be read. */
 export function withMemoryLimit(bytes: number): string[] {
   const files = 'memory/memory.limit_in_bytes memory/memory.soft_limit_in_bytes';

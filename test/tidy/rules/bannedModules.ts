@@ -19,6 +19,7 @@ const FS_ALLOWED = new RegExp(
     'node/threadPriority',
     'node/logging/(file|stdout)Sink',
     'persistence/disk/(device|asyncDevice|appendFile|writeBehind|\\w*[lL]ock)',
+    'persistence/backup/folderStorage',
     'server/http/consoleFiles',
     'redis/scripting/luaModule',
     'server/listeners/(socketHandOff|uws/sslApp)',

@@ -282,6 +282,19 @@ groups:
             {{ $value | humanizePercentage }}.
           runbook_url: docs/operating/runbook.md#orlophitratiofalling
 
+  - name: orlop-backups
+    rules:
+      # A backup that another node takes in place of a failed one ends the failure.
+      - alert: OrlopBackupFailing
+        expr: |
+          max by (cluster) (orlop_backup_failing) == 1
+          or max by (cluster) (orlop_backup_overdue_seconds) > 6 * 3600
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: The scheduled backups of {{ $labels.cluster }} are failing.
+          runbook_url: docs/operating/runbook.md#orlopbackupfailing
+
   - name: orlop-security
     rules:
       # Scrapes fail once the certificate has expired. The last known value keeps the alert firing,
