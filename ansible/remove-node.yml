@@ -18,11 +18,6 @@
         name: orlop
         tasks_from: remove
 
-    - name: Move the scheduled backups to a remaining host
-      ansible.builtin.import_role:
-        name: orlop
-        tasks_from: schedule
-
     - name: Remove the node from the seed lists
       ansible.builtin.import_role:
         name: orlop

@@ -43,12 +43,6 @@
         tasks_from: layout
       tags: [orlop]
 
-    - name: Schedule backups
-      ansible.builtin.import_role:
-        name: orlop
-        tasks_from: schedule
-      tags: [backup]
-
 - name: Apply changes to running nodes, one at a time
   hosts: orlop
   become: true

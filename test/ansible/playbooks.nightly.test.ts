@@ -522,45 +522,29 @@ describe('backup.yml', () => {
 });
 
 describe('scheduled backups', () => {
-  const apply = 'site.yml --tags backup';
-  const schedule = { orlop_backup_schedule: '*-*-* 03:00 UTC', orlop_backup_keep: 2 };
-  const timers = (): Promise<string[]> =>
-    onEach(HOSTS, 'systemctl is-active orlop-backup.timer || true');
-  const files = async (): Promise<string[]> =>
-    (await ssh('cache-1', 'ls /var/backups/orlop')).split('\n');
+  const schedule = { orlop_backup_schedule: '*/10 * * * * *', orlop_backup_keep: 2 };
+  const lastBackup = async (): Promise<string | undefined> =>
+    JSON.parse(await ssh('cache-1', 'orlop cluster status --json')).backups?.location;
 
   it('are off by default, and a wrong schedule is refused', async () => {
-    const failure = await failingPlay(apply, { orlop_backup_schedule: 'sometimes' });
-    expect(failure).toMatch(/calendar.*sometimes/);
-    expect(await timers()).not.toContain('active');
+    const failure = await failingPlay('site.yml', { orlop_backup_schedule: 'sometimes' });
+    expect(failure).toContain('must be a cron expression');
+    expect(await lastBackup()).toBeUndefined();
   });
 
-  it('run on one host', async () => {
-    await play(apply, schedule);
-    expect(await timers()).toEqual(['active', 'inactive', 'inactive', 'inactive']);
-    const calendar = 'systemctl show -P TimersCalendar orlop-backup.timer';
-    expect(await ssh('cache-1', calendar)).toContain('*-*-* 03:00:00 UTC');
-    expect(await play(apply, schedule)).toEqual([0, 0, 0, 0]);
-  });
-
-  it('have every key, and replace the oldest files', async () => {
-    const old = ['20010101T000000Z.orlop', '20020101T000000Z.orlop'];
-    await ssh('cache-1', `cd /var/backups/orlop; touch ${old.join(' ')} notes`);
-    await ssh('cache-1', 'systemctl start orlop-backup.service');
-    const names = await files();
-    expect(names).toEqual([expect.any(String), expect.stringMatching(/Z\.orlop$/), 'notes']);
-    expect(names).not.toContain(old[0]);
-    const file = `/var/backups/orlop/${names[1]}`;
+  it('have every key, and only the service user can read them', async () => {
+    await play('site.yml', { ...schedule, orlop_backup_host: 'cache-1' });
+    await expect.poll(lastBackup, { timeout: 120_000, interval: 1000 }).toBeDefined();
+    const file = await lastBackup();
     expect(await ssh('cache-1', `stat -c "%a %U" ${file}`)).toBe('600 orlop');
     const { items } = JSON.parse(await ssh('cache-1', `orlop restore ${file} --check --json`));
     expect(items).toBeGreaterThanOrEqual(application.acknowledged.length);
   });
 
   it('can be turned off, which keeps the files', async () => {
-    await play(apply);
-    expect(await timers()).not.toContain('active');
-    await ssh('cache-1', 'test ! -e /etc/systemd/system/orlop-backup.timer');
-    expect(await files()).toHaveLength(3);
+    await play('site.yml');
+    expect(await lastBackup()).toBeUndefined();
+    expect(await ssh('cache-1', 'ls /var/backups/orlop')).toContain('Z.orlop');
   });
 });
 

@@ -336,6 +336,7 @@ describe('a release without volumes and TLS', () => {
 
 describe('a release with everything switched on', () => {
   let release: Release;
+  let backup = '';
 
   beforeAll(async () => {
     release = new Release('everything');
@@ -376,27 +377,25 @@ describe('a release with everything switched on', () => {
     const { kubelet } = release;
     await release.change('PUT', keysOf('saved'));
     const backups = join(kubelet.folder, 'backups', 'orlop');
-    await shell(`install -d -o 10001 ${backups}`, folder);
-    const old = ['20200101T030000Z.orlop', '20200102T030000Z.orlop'];
+    const old = ['orlop-20200101T030000Z.orlop', 'orlop-20200102T030000Z.orlop'];
     for (const name of [...old, 'manual.orlop']) writeFileSync(join(backups, name), '');
-    await release.kubectl('create job now --from cronjob/orlop-backup');
-    await kubelet.until(() => expect(kubelet.started).toHaveLength(4));
-    const job = kubelet.started[3]?.container;
-    expect(await job?.exited, job?.log).toBe(0);
-    const files = readdirSync(backups).sort();
-    expect(files).toEqual([old[1], expect.stringMatching(/Z\.orlop$/), 'manual.orlop']);
-    const check = `orlop restore ${backups}/${files[1]} --check --data-key-file data-key`;
+    const configure = (...args: string[]) =>
+      kubelet.pod('orlop-0').container.exec('orlop', 'config', 'set', 'backup-schedule', ...args);
+    await configure('*/10 * * * * *');
+    await kubelet.until(() => expect(readdirSync(backups)).not.toContain(old[0]));
+    await configure('@yearly');
+    expect(readdirSync(backups)).toContain('manual.orlop');
+    backup = join(backups, readdirSync(backups).findLast((name) => name.endsWith('Z.orlop')) ?? '');
+    const check = `orlop restore ${backup} --check --data-key-file data-key`;
     expect(await shell(check, release.directory)).toContain('12 items');
-    expect(readFileSync(join(backups, files[1] ?? ''), 'latin1')).not.toContain('saved');
+    expect(readFileSync(backup, 'latin1')).not.toContain('saved');
   });
 
   it('restores that backup from standard input in a Pod', async () => {
-    const backups = join(release.kubelet.folder, 'backups', 'orlop');
-    const file = join(backups, readdirSync(backups).sort()[1] ?? '');
     const keys = keysOf('saved');
     await release.change('DELETE', keys);
     const restore = 'orlop restore - --data-key-file /etc/orlop/secrets/data-key';
-    const script = `echo ${readFileSync(file, 'base64')} | base64 -d | ${restore}`;
+    const script = `echo ${readFileSync(backup, 'base64')} | base64 -d | ${restore}`;
     await release.kubelet.pod('orlop-0').container.exec('sh', '-c', script);
     expect(await release.stored(keys)).toEqual(keys);
   });

@@ -42,7 +42,7 @@ tls:
   secretName: ""
   # none, optional or required. Client certificates are verified with the same ca.crt.
   clientAuth: none
-  # With clientAuth required: a Secret with tls.crt and tls.key for probes, backups and Prometheus.
+  # With clientAuth required: a Secret with tls.crt and tls.key for probes, the Job and Prometheus.
   clientSecretName: ""
 
 # Settings of the nodes, as in docs/reference/settings.md. A change restarts them one by one.
@@ -131,7 +131,7 @@ extraVolumeMounts: []
 # Run before each node. One without a securityContext gets that below.
 initContainers: []
 
-# Both apply to the nodes and to the backup job, and meet the restricted Pod Security Standard.
+# Both apply to the nodes and to the chart's Job, and meet the restricted Pod Security Standard.
 podSecurityContext:
   runAsNonRoot: true
   runAsUser: 10001
@@ -154,7 +154,7 @@ rbac:
 
 networkPolicy:
   enabled: true
-  # The peers that may connect, besides the nodes and the backup job. By default the pods of this
+  # The peers that may connect, besides the nodes and the chart's Job. By default the pods of this
   # namespace; an empty list admits none.
   clients:
     - podSelector: {}
@@ -176,16 +176,22 @@ prometheusRule:
   labels: {}
 
 backup:
+  # The nodes take the backups, to either s3Url or existingClaim.
   enabled: false
   schedule: "0 3 * * *"
   timeZone: Etc/UTC
-  # Required: the PersistentVolumeClaim that receives the files.
+  # Such as s3://BUCKET/PATH?region=eu-west-1, or with ?endpoint=https://HOST.
+  s3Url: ""
+  # A Secret with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, unless the pods have a role.
+  s3SecretName: ""
+  # A PersistentVolumeClaim that all nodes mount, so it must be ReadWriteMany.
   existingClaim: ""
   # Number of files to keep.
   keep: 7
-  # An administrator's token or API key; by default secrets.authToken.
-  tokenSecret: {name: "", key: api-key}
   activeDeadlineSeconds: 3600
+  # These two are for the Job that applies replicationFactor. It uses this administrator's token or
+  # API key if there is no secrets.authToken.
+  tokenSecret: {name: "", key: api-key}
   resources:
     requests:
       cpu: 250m

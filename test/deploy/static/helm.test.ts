@@ -5,6 +5,7 @@ import { describe, expect, it } from 'vitest';
 import { parse, parseAllDocuments } from 'yaml';
 import { packageFile } from '../../../src/base/packageRoot.js';
 import { parseSize } from '../../../src/base/sizes.js';
+import { configFromFlags } from '../../../src/config/load.js';
 import { parseQuotas } from '../../../src/config/quotas.js';
 import { CHART, EVERYTHING, helm, MINIMAL_VALUES, RECIPE_VALUES } from '../support/helm.js';
 
@@ -80,6 +81,16 @@ describe('the chart', () => {
       config: { 'unsharded-databases': list },
     });
     expect(JSON.stringify(job)).toContain(`apply unshard ${list}\\napply set-replicas 2`);
+  });
+
+  it.each([
+    [{ existingClaim: 'nfs' }, '/backups/orlop', '"claimName":"nfs"'],
+    [{ s3Url: 's3://b/x', s3SecretName: 's3' }, 's3://b/x', '"secretRef":{"name":"s3"}'],
+  ])('has the nodes take backups to %j', async (place, target, podText) => {
+    const values = { backup: { enabled: true, ...place } };
+    const flags = await settingsOf(values);
+    expect(configFromFlags(flags).backups).toMatchObject({ target, keep: 7, timeoutMs: 3_600_000 });
+    expect(JSON.stringify(await specOf('StatefulSet', values))).toContain(podText);
   });
 
   it('opens the Redis port only if it is enabled', async () => {

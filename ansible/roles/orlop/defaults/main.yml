@@ -35,6 +35,7 @@ orlop_wait_seconds: 600
 orlop_migration_seconds: 7200
 
 orlop_backup_schedule: ""
+orlop_backup_s3_url: ""
 orlop_backup_host: ""
 orlop_backup_dir: /var/backups/orlop
 orlop_backup_keep: 7

@@ -95,19 +95,22 @@ argument_specs:
         description: How much longer it waits while a node loads or receives data.
         type: int
       orlop_backup_schedule:
-        description: When to back up, as a systemd calendar event such as `daily`.
+        description: When to back up, as a cron expression in UTC, such as `0 3 * * *`.
+        type: str
+      orlop_backup_s3_url:
+        description: The place of scheduled backups, if not `orlop_backup_dir`.
         type: str
       orlop_backup_host:
-        description: The host that takes scheduled backups. By default the first.
+        description: The only host that takes scheduled backups. By default any does.
         type: str
       orlop_backup_dir:
-        description: The directory of scheduled backups on that host.
+        description: The directory of scheduled backups on each host that takes them.
         type: str
       orlop_backup_keep:
         description: How many scheduled backups to keep.
         type: int
       orlop_backup_seconds:
-        description: How long a scheduled backup may take, with its retries.
+        description: How long a scheduled backup may take.
         type: int
   main:
     short_description: Installs Node.js and Orlop, and starts the node unless it is running

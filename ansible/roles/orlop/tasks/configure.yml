@@ -29,6 +29,31 @@
       {{ _orlop_command }} config --check --users-file /etc/orlop/users.yaml --firewall-file %s
   when: orlop_firewall_file != ''
 
+- name: Create the directory for the backups
+  ansible.builtin.file:
+    path: "{{ orlop_backup_dir }}"
+    state: directory
+    owner: orlop
+    group: orlop
+    mode: "0700"
+  when: _orlop_writes_backup_dir
+
+# It is empty without keys, so that the node uses the role of its instance.
+- name: Write the credentials for S3
+  ansible.builtin.copy:
+    content: |
+      {% if orlop_backup_s3_key_id is defined %}
+      [default]
+      aws_access_key_id = {{ orlop_backup_s3_key_id }}
+      aws_secret_access_key = {{ orlop_backup_s3_secret }}
+      {% endif %}
+    dest: /etc/orlop/s3-credentials
+    group: orlop
+    mode: "0640"
+  no_log: true
+  diff: false
+  when: orlop_backup_s3_url != ''
+
 - name: Write the configuration, if the release accepts it
   ansible.builtin.template:
     src: orlop.yaml.j2

@@ -16,3 +16,6 @@
     - name: Restart the node to apply the changes
       ansible.builtin.include_tasks: restart.yml
       when: _orlop_comparison.rc != 0
+
+- name: Remove the backup timer of an earlier release
+  ansible.builtin.import_tasks: remove_timer.yml

@@ -26,8 +26,16 @@ _orlop_data_key_flags: >-
   {{ ['--data-key-file', orlop_settings['data-key-file']]
      if 'data-key-file' in orlop_settings else [] }}
 _orlop_takes_backups: >-
-  {{ orlop_backup_schedule != ''
-     and inventory_hostname == orlop_backup_host | default(_orlop_members | first, true) }}
+  {{ orlop_backup_schedule != '' and orlop_backup_host in ['', inventory_hostname] }}
+_orlop_writes_backup_dir: "{{ _orlop_takes_backups and orlop_backup_s3_url == '' }}"
+_orlop_backup_settings:
+  backup-target: "{{ orlop_backup_s3_url or orlop_backup_dir }}"
+  # Release 0.2.0 took calendar events of systemd, whose common forms keep working.
+  backup-schedule: >-
+    {{ orlop_backup_schedule | regex_replace('^(hourly|daily|weekly|monthly)$', '@\1')
+       | regex_replace('^\*-\*-\* (\d+):(\d+)(:00)? UTC$', '\2 \1 * * *') }}
+  backup-keep: "{{ orlop_backup_keep | int }}"
+  backup-timeout: "{{ orlop_backup_seconds | int }}s"
 
 _orlop_has_tls: "{{ orlop_tls_mode != 'plaintext' }}"
 _orlop_ca_path: /etc/orlop-ca.pem

@@ -2,7 +2,7 @@
 {{ .Values.nameOverride | default .Chart.Name | trunc 63 | trimSuffix "-" }}
 {{- end }}
 
-{{/* Leaves room for "-backup" in the 52 characters of a CronJob's name. */}}
+{{/* Leaves room for suffixes. The limit must stay, because it is part of the nodes' names. */}}
 {{- define "orlop.fullname" -}}
 {{- $name := include "orlop.name" . }}
 {{- $default := contains $name .Release.Name | ternary .Release.Name (printf "%s-%s" .Release.Name $name) }}
@@ -48,11 +48,6 @@ app.kubernetes.io/instance: {{ .Release.Name | quote }}
 app.kubernetes.io/component: node
 {{- end }}
 
-{{- define "orlop.backupLabels" -}}
-{{ include "orlop.releaseLabels" . }}
-app.kubernetes.io/component: backup
-{{- end }}
-
 {{- define "orlop.layoutLabels" -}}
 {{ include "orlop.releaseLabels" . }}
 app.kubernetes.io/component: layout
@@ -96,6 +91,14 @@ resp-cluster: {{ int . }}
 {{- end }}
 {{- if $quotas }}
 {{- $_ := set $defaults "quota" (join "," $quotas) }}
+{{- end }}
+{{- with .Values.backup }}
+{{- if .enabled }}
+{{- $target := .s3Url | default (printf "/backups/%s" (include "orlop.fullname" $)) }}
+{{- $_ := merge $defaults (dict "backup-target" $target "backup-schedule" .schedule
+    "backup-time-zone" .timeZone "backup-keep" (int .keep)
+    "backup-timeout" (printf "%ds" (int .activeDeadlineSeconds))) }}
+{{- end }}
 {{- end }}
 {{- mergeOverwrite $defaults .Values.config | toYaml }}
 {{- end }}
@@ -149,7 +152,7 @@ httpGet:
 {{- end }}
 {{- end }}
 
-{{/* The fields that the pods of the nodes and of the jobs share. */}}
+{{/* The fields that the pods of the nodes and of the Job share. */}}
 {{- define "orlop.podDefaults" -}}
 enableServiceLinks: false
 securityContext:

@@ -52,14 +52,16 @@
 {{- if and .serviceMonitor.enabled (not .serviceMonitor.tokenSecret.name) }}
 {{- $problems = append $problems "serviceMonitor.tokenSecret.name must name a Secret with the API key of a user with the role monitor" }}
 {{- end }}
-{{- if and .backup.enabled (not .backup.existingClaim) }}
-{{- $problems = append $problems "backup.existingClaim must name the PersistentVolumeClaim for the backups" }}
+{{- if and .backup.enabled (eq (empty .backup.existingClaim) (empty .backup.s3Url)) }}
+{{- $problems = append $problems "either backup.s3Url or backup.existingClaim must name the place for the backups" }}
+{{- else if and .backup.enabled .backup.existingClaim (gt (int .replicaCount) 1) }}
+{{- $claim := lookup "v1" "PersistentVolumeClaim" $.Release.Namespace .backup.existingClaim }}
+{{- if and $claim (not (has "ReadWriteMany" $claim.spec.accessModes)) }}
+{{- $problems = append $problems "backup.existingClaim must be ReadWriteMany, because all nodes mount it: use another claim, or backup.s3Url" }}
 {{- end }}
-{{- if and .backup.enabled (not (or .backup.tokenSecret.name .secrets.authToken.name)) }}
-{{- $problems = append $problems "backups need an administrator: set backup.tokenSecret.name or secrets.authToken.name" }}
 {{- end }}
 
-{{- $managed := "^(name|host|replicas|quota|data-dir|keep-state|allow-plaintext|discovery|bootstrap-expect|(.+-)?port|(advertise|join|tls|kubernetes)(-.+)?|(auth-token|cluster-key|data-key|remote-key|users)-file)$" }}
+{{- $managed := "^(name|host|replicas|quota|data-dir|keep-state|allow-plaintext|discovery|bootstrap-expect|(.+-)?port|(advertise|backup|join|tls|kubernetes)(-.+)?|(auth-token|cluster-key|data-key|remote-key|users)-file)$" }}
 {{- range $name, $_ := .config }}
 {{- if not (regexMatch "^[a-z][-a-z0-9]*$" $name) }}
 {{- $problems = append $problems (printf "config.%s is not a setting: names are in lower case with hyphens, such as max-value" $name) }}

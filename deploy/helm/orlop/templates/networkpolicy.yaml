@@ -39,11 +39,6 @@ spec:
         - podSelector:
             matchLabels:
               {{- include "orlop.layoutLabels" . | nindent 14 }}
-        {{- if .Values.backup.enabled }}
-        - podSelector:
-            matchLabels:
-              {{- include "orlop.backupLabels" . | nindent 14 }}
-        {{- end }}
       ports:
         - {port: 7700, protocol: TCP}
 {{- end }}

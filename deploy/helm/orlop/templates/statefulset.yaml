@@ -136,6 +136,10 @@ spec:
             {{- with .Values.extraEnv }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
+          {{- if and .Values.backup.enabled .Values.backup.s3SecretName }}
+          envFrom:
+            - secretRef: {name: {{ .Values.backup.s3SecretName | quote }}}
+          {{- end }}
           ports:
             {{- range $name, $port := include "orlop.clientPorts" . | fromYaml }}
             - {name: {{ $name }}, containerPort: {{ $port }}, protocol: TCP}
@@ -167,6 +171,9 @@ spec:
             {{- if .Values.persistence.enabled }}
             - {name: data, mountPath: /var/lib/orlop}
             {{- end }}
+            {{- if and .Values.backup.enabled .Values.backup.existingClaim }}
+            - {name: backups, mountPath: /backups}
+            {{- end }}
             {{- with .Values.extraVolumeMounts }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
@@ -196,6 +203,11 @@ spec:
               {{- end }}
         - name: tmp
           emptyDir: {}
+        {{- if and .Values.backup.enabled .Values.backup.existingClaim }}
+        - name: backups
+          persistentVolumeClaim:
+            claimName: {{ .Values.backup.existingClaim | quote }}
+        {{- end }}
         {{- with .Values.extraVolumes }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
