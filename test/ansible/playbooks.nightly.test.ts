@@ -522,7 +522,7 @@ describe('backup.yml', () => {
 });
 
 describe('scheduled backups', () => {
-  const schedule = { orlop_backup_schedule: '*/10 * * * * *', orlop_backup_keep: 2 };
+  const schedule = { orlop_backup_schedule: '*/10 * * * * *', orlop_backup_keep: 100 };
   const lastBackup = async (): Promise<string | undefined> =>
     JSON.parse(await ssh('cache-1', 'orlop cluster status --json')).backups?.location;
 

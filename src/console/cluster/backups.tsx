@@ -8,7 +8,7 @@ const timeOf = (iso: string): string => formatDateTime(Date.parse(iso));
 function State({ failing, running_on: node }: StatusBackups) {
   if (failing) return <Badge tone="bad">failing</Badge>;
   if (node === undefined) return <Badge tone="good">scheduled</Badge>;
-  return <Badge tone="info">running on {node}</Badge>;
+  return <Badge tone="info">{`running on ${node}`}</Badge>;
 }
 
 const COLUMNS: readonly Column<StatusBackups>[] = [

@@ -123,7 +123,9 @@ export class S3Storage implements BackupStorage {
   }
 
   async write(name: string, chunks: AsyncIterable<Uint8Array>): Promise<void> {
-    const [client, options, object] = [this.#client, this.#options, this.#objectOf(name)];
+    const client = this.#client;
+    const options = this.#options;
+    const object = this.#objectOf(name);
     const Parts: s3.CompletedPart[] = [];
     let UploadId: string | undefined;
     try {

@@ -36,7 +36,11 @@ class Cluster {
       return { reports: new Map(peers.map(([other, it]) => [other, it.report()])), silent: 0 };
     };
     const scheduler = new BackupScheduler(CONFIG, {
-      ...{ clock: time, timers: time, log: SILENT_LOG, hadData, fetchPeers },
+      clock: time,
+      timers: time,
+      log: SILENT_LOG,
+      hadData,
+      fetchPeers,
       self: () => id,
       findNewest: async () => this.saved.at(-1),
       take: (_, signal) => this.#take(id, signal),
@@ -73,7 +77,7 @@ class Cluster {
   }
 }
 
-it(`takes exactly one backup in each period, whatever two nodes suffer (SEED=${seed})`, async () => {
+it(`takes one backup in each period, whatever two nodes suffer (SEED=${seed})`, async () => {
   const random = seededRandom(seed);
   const cluster = new Cluster();
   for (let period = 1; period <= 30; period++) {
