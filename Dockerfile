@@ -1,7 +1,7 @@
 # The Orlop server; see docs/operating/install.md.
 #
-# Node 22 is the newest version for which npm has the native listener, which also needs glibc.
-ARG BASE_IMAGE=docker.io/library/node:22-bookworm-slim
+# The native listener needs glibc 2.38, which Debian 12 lacks.
+ARG BASE_IMAGE=docker.io/library/node:24-trixie-slim
 
 # Only this stage runs commands, and it runs on the builder's own CPU. Building for another
 # architecture therefore needs no emulator.
@@ -12,9 +12,12 @@ RUN --mount=type=cache,target=/root/.npm npm ci --ignore-scripts --no-audit --no
 COPY . .
 RUN npm run build
 ARG TARGETARCH
+# A mirror of the release of uWebSockets.js, or none. By default it comes from GitHub.
+ARG UWS_URL
 RUN --mount=type=cache,target=/root/.npm \
     cpu=$(echo "$TARGETARCH" | sed s/amd64/x64/) \
-    && tarball=$(node scripts/packServer.mjs --cpu "$cpu" --node "$(node --version)") \
+    && tarball=$(node scripts/packServer.mjs --cpu "$cpu" --node "$(node --version)" \
+         ${UWS_URL:+--uws "$UWS_URL"}) \
     && mkdir -p /out/opt/orlop /out/bin /out/data /out/cache \
     && tar -xzf "$tarball" -C /out/opt/orlop --strip-components=1 --no-same-owner \
     && install -m 755 deploy/image/healthcheck.mjs /out/opt/orlop/ \

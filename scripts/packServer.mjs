@@ -1,11 +1,13 @@
 /**
  * Packs the built package with its production dependencies, for Linux hosts without network:
  *
- *   npm run pack:server -- [--cpu x64|arm64] [--node VERSION] [--out DIRECTORY]
+ *   npm run pack:server -- [--cpu x64|arm64] [--node VERSION] [--uws URL|none] [--out DIRECTORY]
  *
  * Prints the path of the tarball. The dependencies are exactly those of package-lock.json, without
  * the native addons that those hosts cannot load. The tarball runs on every version of Node, but
- * with `--node` it has uWebSockets.js only for that major version.
+ * with `--node` it has uWebSockets.js only for that major version. From Node 24 on, that is the
+ * makers' release, which is downloaded from GitHub or from the mirror in `--uws`. If that fails,
+ * the tarball is packed without it.
  */
 import { execFileSync } from 'node:child_process';
 import {
@@ -15,9 +17,11 @@ import {
   mkdtempSync,
   readdirSync,
   readFileSync,
+  renameSync,
   rmSync,
   writeFileSync,
 } from 'node:fs';
+import { writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { basename, join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -26,7 +30,13 @@ import { parseArgs } from 'node:util';
 const root = fileURLToPath(new URL('..', import.meta.url));
 /** By major version of Node, the ABI numbers for which uws-pack has binaries. */
 const UWS_ABIS = { 20: '115', 21: '120', 22: '127' };
+/** Those for which only the makers' release has binaries. */
+const OFFICIAL_ABIS = { 24: '137', 26: '147' };
+const OFFICIAL_URL =
+  'https://github.com/uNetworking/uWebSockets.js/archive/refs/tags/v20.67.0.tar.gz';
+const DOWNLOAD_TIMEOUT_MS = 300_000;
 const options = {
+  uws: { type: 'string', default: OFFICIAL_URL },
   cpu: { type: 'string', default: 'x64' },
   node: { type: 'string' },
   out: { type: 'string', default: join(root, 'build') },
@@ -49,12 +59,32 @@ function run(cwd, command, ...args) {
   execFileSync(command, args, { cwd, stdio: ['ignore', 'ignore', 'inherit'] });
 }
 
-/** Those of `UWS_ABIS` that a version such as `22` or `v22.1.0` needs; without a version, all. */
-function abisFor(version) {
-  if (version === undefined) return Object.values(UWS_ABIS);
+/** The major version of `24` or `v24.1.0`. */
+function majorOf(version) {
   const major = Number(/^v?(\d+)(\.\d+){0,2}$/.exec(version)?.[1]);
   if (!(major >= 20)) fail(`--node must be a version of Node from 20 on, not ${version}`);
-  return major in UWS_ABIS ? [UWS_ABIS[major]] : [];
+  return major;
+}
+
+/** Adds the makers' release with one binary. Throws, and adds nothing, if that is not to be had. */
+async function addOfficialUws(url, binary, staging, modules) {
+  if (url === 'none') throw new Error('--uws is none');
+  const response = await fetch(url, { signal: AbortSignal.timeout(DOWNLOAD_TIMEOUT_MS) });
+  if (!response.ok) throw new Error(`the download failed with status ${response.status}`);
+  const folder = join(staging, 'uws');
+  mkdirSync(folder);
+  await writeFile(`${folder}.tgz`, response.body);
+  run(folder, 'tar', '-xzf', `${folder}.tgz`, '--strip-components=1');
+  const names = readdirSync(folder);
+  if (!names.includes(binary)) throw new Error(`the release has no ${binary}`);
+  for (const name of names.filter((one) => one.endsWith('.node') && one !== binary))
+    rmSync(join(folder, name));
+  renameSync(folder, join(modules, 'uWebSockets.js'));
+}
+
+function warnOfPortable(error) {
+  const problem = `packing without uWebSockets.js (${error.cause?.message || error.message})`;
+  process.stderr.write(`pack:server: ${problem}; nodes will run the portable listener\n`);
 }
 
 /** Not as an optional dependency, which npm 11 would skip on Node 20 because of its `engines`. */
@@ -81,8 +111,10 @@ function removeOtherAddons(modules, cpu, abis) {
   }
 }
 
-const { cpu, node, out } = parseFlags();
-const abis = abisFor(node);
+const { cpu, node, uws, out } = parseFlags();
+const major = node === undefined ? undefined : majorOf(node);
+const abis = major === undefined ? Object.values(UWS_ABIS) : [UWS_ABIS[major] ?? []].flat();
+if (!/^(none$|https?:\/\/)/.test(uws)) fail(`--uws must be a URL or none, not ${uws}`);
 if (!['x64', 'arm64'].includes(cpu)) fail(`--cpu must be x64 or arm64, not ${cpu}`);
 if (!existsSync(join(root, 'dist/src/main.js'))) fail('nothing is built: run npm run build');
 run(root, process.execPath, 'scripts/build.mjs', 'declarations');
@@ -100,6 +132,12 @@ try {
   const target = ['--os=linux', `--cpu=${cpu}`, '--libc=glibc'];
   run(unpacked, 'npm', 'ci', ...quiet, ...target, '--omit=dev', '--no-audit', '--prefer-offline');
   removeOtherAddons(join(unpacked, 'node_modules'), cpu, abis);
+  if (major in OFFICIAL_ABIS) {
+    const binary = `uws_linux_${cpu}_${OFFICIAL_ABIS[major]}.node`;
+    await addOfficialUws(uws, binary, staging, join(unpacked, 'node_modules')).catch(
+      warnOfPortable,
+    );
+  }
   mkdirSync(out, { recursive: true });
   run(staging, 'tar', '-czf', tarball, 'package');
 } finally {

@@ -19,7 +19,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        # 22 is the image's Node, on which the suites about sockets also test uWebSockets.js.
+        # 24 is the image's Node. On 22, the suites about sockets also test uWebSockets.js.
         node: [22, 24]
     runs-on: ubuntu-24.04
     # .ci/run installs Debian's packages as root, and its tests make network and mount namespaces.

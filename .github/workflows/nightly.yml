@@ -16,7 +16,7 @@ jobs:
       matrix:
         step: [check, unit, e2e, faults, sim, compat, packages]
     runs-on: ubuntu-24.04
-    # As in ci.yml, but on the image's Node, where the socket suites also test uWebSockets.js.
+    # As in ci.yml, but on Node 22, where the socket suites also test uWebSockets.js.
     container:
       image: node:22-bookworm
       options: --privileged --init --shm-size 1g

@@ -48,7 +48,7 @@ jobs:
           path: build/release
           if-no-files-found: error
 
-  # The image ships a binary of uws-pack; see CONTRIBUTING.md. The job `test`
+  # Tarballs for Node 22 have uws-pack; see CONTRIBUTING.md. The job `test`
   # checks that the recorded hashes are those of the installed package.
   uws-binaries:
     runs-on: ubuntu-24.04

@@ -79,7 +79,7 @@ describe('a read-only container with 256 MiB', () => {
     await fillCache(384);
     expect(await isHealthy('node')).toBe(true);
     const { settings, items } = JSON.parse(await orlopIn('node', 'stats', '--json'));
-    expect(settings).toMatchObject({ listener: 'native', memory_bytes: 64 * MIB });
+    expect(settings).toMatchObject({ listener: 'portable', memory_bytes: 64 * MIB });
     expect(items.added).toBe(384 * 512);
     expect(items.count).toBeGreaterThan(0);
     expect(items.count).toBeLessThan(64 * 512);
@@ -91,13 +91,6 @@ describe('a read-only container with 256 MiB', () => {
       /exit code 2.*Set ORLOP_AUTH_TOKEN.*Set tls-cert and tls-key.*allow-plaintext/s,
     );
   });
-});
-
-it('has the one binary of uWebSockets.js that its Node loads', async () => {
-  const binaries = '/opt/orlop/node_modules/uws-pack/dist/bin';
-  expect(await runContainer(...RESTRICTED, '--entrypoint=ls', IMAGE, binaries)).toBe(
-    `uws_linux_${process.arch}_127.node`,
-  );
 });
 
 describe('the health check', () => {

@@ -10,7 +10,7 @@ import { packageRoot } from '../../../src/base/packageRoot.js';
 import { execute } from '../../support/programs.js';
 
 export const IMAGE = 'localhost/orlop';
-const NODE_VERSION = '22.22.3';
+const NODE_VERSION = '24.16.0';
 const STAND_IN = `localhost/node:${NODE_VERSION}`;
 const CA_FILE = '/etc/ssl/certs/ca-certificates.crt';
 const CGROUP = `orlop-test-${process.pid}`;
@@ -95,7 +95,12 @@ export async function buildImage(): Promise<void> {
   await removeContainers();
   await importStandIn();
   // The OCI format has no health check.
-  const flags = ['--isolation=chroot', '--format=docker', '--pull-never'];
+  const flags = [
+    '--isolation=chroot',
+    '--format=docker',
+    '--pull-never',
+    '--build-arg=UWS_URL=none',
+  ];
   const names = [`--build-arg=BASE_IMAGE=${STAND_IN}`, `--tag=${IMAGE}`];
   await execute('buildah', ...STORAGE, 'bud', ...flags, ...names, packageRoot());
   await podman('image', 'prune', '--force');

@@ -25,7 +25,7 @@ orlop_firewall_file: ""
 
 orlop_nodejs_source: download
 orlop_nodejs_url: >-
-  https://nodejs.org/dist/v22.22.0/node-v22.22.0-linux-{{ _orlop_nodejs_build.arch }}.tar.gz
+  https://nodejs.org/dist/v24.18.1/node-v24.18.1-linux-{{ _orlop_nodejs_build.arch }}.tar.gz
 orlop_nodejs_sha256: "{{ _orlop_nodejs_build.sha256 }}"
 orlop_nodejs_archive: ""
 

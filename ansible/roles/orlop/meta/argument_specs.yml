@@ -126,7 +126,7 @@ argument_specs:
         type: str
         choices: [download, archive, distribution]
       orlop_nodejs_url:
-        description: The archive that the hosts download. By default Node.js 22 from nodejs.org.
+        description: The archive that the hosts download. By default Node.js 24 from nodejs.org.
         type: str
       orlop_nodejs_sha256:
         description: The checksum of that archive. Always set it together with the URL.

@@ -19,3 +19,21 @@
 
 - name: Remove the backup timer of an earlier release
   ansible.builtin.import_tasks: remove_timer.yml
+
+- name: Say which listener the node runs
+  when: not ansible_check_mode
+  block:
+    - name: Ask the node for its listener
+      ansible.builtin.command: /usr/local/bin/orlop stats --json --timeout 60s
+      register: _orlop_stats
+      changed_when: false
+      failed_when: false
+
+    - name: Report the listener
+      vars:
+        _orlop_listener: "{{ (_orlop_stats.stdout | from_json).settings.listener }}"
+      ansible.builtin.debug:
+        msg: >-
+          {{ inventory_hostname }} runs the {{ _orlop_listener }} listener
+          {{- '' if _orlop_listener == 'native' else '; see docs/operating/install.md#listeners' }}
+      when: _orlop_stats.rc == 0

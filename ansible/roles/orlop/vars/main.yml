@@ -2,10 +2,10 @@
 _orlop_nodejs_builds:
   x86_64:
     arch: x64
-    sha256: c33c39ed9c80deddde77c960d00119918b9e352426fd604ba41638d6526a4744
+    sha256: 9f5eb6ac21845a66c493c91a253b1da32fd684e89e9b7202d4936982336be4ca
   aarch64:
     arch: arm64
-    sha256: 25ba95dfb96871fa2ef977f11f95ea90818c8fa15c0f2110771db08d4ba423be
+    sha256: df224555a083b918e46260cc969838501b9f9a87140c1195e5b9597b56d5dae2
 _orlop_nodejs_build: "{{ _orlop_nodejs_builds[ansible_facts.architecture] }}"
 
 # Directories are named after the checksum of their archive. A running node's files are therefore
