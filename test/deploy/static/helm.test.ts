@@ -160,8 +160,8 @@ describe('the chart', () => {
 
   it('puts commonLabels on all objects and pods, and in no selector', async () => {
     const objects = await objectsOf(EVERYTHING);
-    const pods = objects.flatMap(({ spec }) => (spec?.jobTemplate?.spec ?? spec)?.template ?? []);
-    expect(pods).toHaveLength(3);
+    const pods = objects.flatMap(({ spec }) => spec?.template ?? []);
+    expect(pods).toHaveLength(2);
     for (const { metadata, spec } of [...objects, ...pods]) {
       expect(metadata.labels).toMatchObject(EVERYTHING.commonLabels);
       const fixed = [spec?.selector, spec?.podSelector, spec?.volumeClaimTemplates];

@@ -81,6 +81,8 @@ it(`takes one backup in each period, whatever two nodes suffer (SEED=${seed})`, 
   const random = seededRandom(seed);
   const cluster = new Cluster();
   for (let period = 1; period <= 30; period++) {
+    const before = cluster.saved.length;
+    let mayRepeat = false;
     const victims = IDS.toSpliced(random.below(IDS.length), 1);
     for (const id of victims) {
       const fault = ([undefined, 'fails', 'hangs'] as const)[random.below(3)];
@@ -90,10 +92,12 @@ it(`takes one backup in each period, whatever two nodes suffer (SEED=${seed})`, 
     await cluster.run(killedS);
     for (const id of victims.filter(() => random.below(2) === 0)) {
       cluster.kill(id);
+      // The node may have died before any other heard of its backup.
+      mayRepeat ||= cluster.reports.every(({ last }) => last !== cluster.saved.at(-1));
       if (random.below(2) === 0) cluster.start(id, random.below(2) === 0);
     }
     await cluster.run(PERIOD_S - killedS - 20);
-    expect(cluster.saved).toHaveLength(period);
+    expect(mayRepeat ? [1, 2] : [1]).toContain(cluster.saved.length - before);
     for (const report of cluster.reports)
       expect(report).toMatchObject({ last: cluster.saved.at(-1), problem: undefined });
     cluster.faults.clear();

@@ -34,6 +34,6 @@
         _orlop_listener: "{{ (_orlop_stats.stdout | from_json).settings.listener }}"
       ansible.builtin.debug:
         msg: >-
-          {{ inventory_hostname }} runs the {{ _orlop_listener }} listener
-          {{- '' if _orlop_listener == 'native' else '; see docs/operating/install.md#listeners' }}
+          {{ inventory_hostname }} runs the {{ _orlop_listener }} listener.
+          {{ '' if _orlop_listener == 'native' else 'See docs/operating/install.md#listeners' }}
       when: _orlop_stats.rc == 0
