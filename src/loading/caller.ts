@@ -108,9 +108,10 @@ export class Caller {
         start = { kind: 'refresh', version: entry.version };
       }
       this.found ??= 'miss';
-      if (start === undefined && this.#nowMs >= deadlineMs) throw timeoutError(policy);
+      const nowMs = this.#nowMs;
+      if (start === undefined && nowMs >= deadlineMs) throw timeoutError(policy);
       start ??= read === OUTAGE ? { kind: 'outage' } : { kind: 'miss', early: this.#early };
-      const load = this.#loadFor(start);
+      const load = this.#loadFor(start, nowMs);
       const next =
         start.kind === 'refresh'
           ? await this.#awaitRefresh(load)
@@ -135,13 +136,13 @@ export class Caller {
     this.#early = undefined;
   }
 
-  #loadFor(start: Start): Load {
+  #loadFor(start: Start, nowMs: number): Load {
     const table = start.kind === 'refresh' ? this.#tables.refreshes : this.#tables.misses;
     const load = start.kind === 'started' ? undefined : table.get(this.#id);
     if (load === undefined) return this.#begin(start, table);
     const run = load.owner.batchKey?.run;
     if (run !== undefined && this.#batches.includes(run)) this.#waitEndMs = 0;
-    if (this.#nowMs >= this.#waitEndMs) return this.#begin(start, undefined);
+    if (nowMs >= this.#waitEndMs) return this.#begin(start, undefined);
     this.#hasJoined = true;
     this.discardEarlyLease();
     this.#call.batchKey?.decline();

@@ -366,20 +366,18 @@ export class Load {
     const { clock, timers, counters, flights, tags, trace } = this.#deps;
     const { key, codec, policy, loader, batchKey, deadlineMs } = this.owner;
     const started = this.#start.kind === 'started' ? this.#start : undefined;
+    const run = started?.run ?? new LoaderRun(clock, tags && policy.tags);
     // The owner has given up, so the next caller runs its own loader.
-    if (started === undefined && clock.monotonicMs() >= deadlineMs) return RETRY;
+    if (started === undefined && run.startMs >= deadlineMs) return RETRY;
     this.#enter('loading');
     this.lastCall = flights.lastCall;
-    const run = started?.run ?? new LoaderRun(clock, tags && policy.tags);
     this.#run = run;
     const timer = timers.after(policy.hardMs, () => this.timeOut());
     const call = (): Promise<unknown> =>
       new Promise((resolve, reject) => {
         this.#failLoader = reject;
-        Promise.resolve(started?.value ?? batchKey?.load(run) ?? loader?.(run)).then(
-          resolve,
-          reject,
-        );
+        if (batchKey !== undefined) batchKey.load(run, resolve, reject);
+        else Promise.resolve(started?.value ?? loader?.(run)).then(resolve, reject);
       });
     let outcome: Outcome;
     try {

@@ -5,7 +5,6 @@
  * A key that another caller is loading is not waited for, or two batches could wait for each other.
  * If that load fails, the key is passed to a further call.
  */
-import { withResolvers } from '../base/promises.js';
 import type { Key } from '../protocol/apiTypes.js';
 import { isBytes } from '../protocol/bytes.js';
 import { InvalidArgumentError } from '../protocol/errors.js';
@@ -15,6 +14,7 @@ import type { LoadDeps } from './deps.js';
 import type { EntryControls, LoadContext } from './loadContext.js';
 
 type AnyKey = Key | number | bigint;
+type Settle = (result: unknown) => void;
 
 /** The second argument of the loader of `getOrSetMany`. It may be destructured. */
 export interface BatchLoadContext {
@@ -47,11 +47,10 @@ export class BatchKey {
   }
 
   /** The key's loader. */
-  load(context: LoadContext): Promise<unknown> {
-    const { promise, resolve, reject } = withResolvers<unknown>();
-    this.batch.want({ key: this.#name, part: this, context, resolve, reject });
+  load(context: LoadContext, resolve: Settle, reject: Settle): void {
+    const key = this.#name;
+    this.batch.want({ key, id: idOf(key), part: this, context, resolve, reject });
     this.decline();
-    return promise;
   }
 
   /** The key needs no value now. It may be called again, and after `load`. */
@@ -64,14 +63,16 @@ export class BatchKey {
 
 interface Wanted<K> {
   readonly key: K;
+  readonly id: string;
   readonly part: BatchKey;
   readonly context: LoadContext;
-  readonly resolve: (value: unknown) => void;
-  readonly reject: (error: unknown) => void;
+  readonly resolve: Settle;
+  readonly reject: Settle;
 }
 
 /** A database may return the id 7 for the key '7'. */
-const idOf = (key: unknown): string => (isBytes(key) ? mapKeyOf(key) : String(key));
+const idOf = (key: unknown): string =>
+  typeof key === 'object' && isBytes(key) ? mapKeyOf(key) : String(key);
 
 /** An array is refused: a query leaves out the rows that it lacks, and has an order of its own. */
 function valuesById(values: unknown): Map<string, unknown> {
@@ -118,15 +119,15 @@ export class LoadBatch<K> {
     const { clock, counters, trace } = this.#deps;
     const startMs = clock.monotonicMs();
     try {
-      const byId = new Map(wanted.map((it) => [idOf(it.key), it]));
+      const byId = new Map<string, Wanted<K>>();
+      for (const it of wanted) byId.set(it.id, it);
       const load = (): Promise<unknown> => this.#callLoader(wanted, byId);
       const values = valuesById(await (trace ? trace(undefined, load) : load()));
       counters.countLoad(clock.monotonicMs() - startMs, false);
       for (const it of wanted) {
-        const id = idOf(it.key);
         // Two loads can want a key that was given twice. One of them has the loader's decisions.
-        if (byId.get(id) !== it) it.context.skip();
-        it.resolve(values.get(id));
+        if (byId.size < wanted.length && byId.get(it.id) !== it) it.context.skip();
+        it.resolve(values.get(it.id));
       }
     } catch (error) {
       counters.countLoad(clock.monotonicMs() - startMs, true);
@@ -136,7 +137,7 @@ export class LoadBatch<K> {
 
   async #callLoader(wanted: readonly Wanted<K>[], byId: ReadonlyMap<string, Wanted<K>>) {
     const { batchScope, timers } = this.#deps;
-    const keys = Array.from(byId.values(), ({ key }) => key);
+    const keys = [...byId.values()].map(({ key }) => key);
     const context = contextOf(wanted, byId);
     const run: BatchRun = {};
     for (const { part } of wanted) part.run = run;

@@ -4,6 +4,7 @@
  */
 
 import { untilAborted } from '../base/abort.js';
+import { ChurnMap } from '../base/churnMap.js';
 import type { Clock } from '../base/clock.js';
 import { ignore } from '../base/ignore.js';
 import type { Key } from '../protocol/apiTypes.js';
@@ -71,6 +72,8 @@ export class ReadThrough {
   #expectsTags = false;
   /** The loads of the last way of reading, which saves most calls the making of its name. */
   #last: (Pick<LoadCall, 'codec' | 'policy'> & { readonly tables: LoadTables<Load> }) | undefined;
+  /** By `mapKeyOf`, the keys whose read is on its way together with a request for the lease. */
+  readonly #leasingEarly = new ChurnMap<string, true>();
 
   /** The writes of `deps` must not call `flights.invalidate`. */
   constructor(deps: ReadThroughDeps) {
@@ -156,7 +159,7 @@ export class ReadThrough {
   isLoading(key: Key, codec: Codec, policy: LoadPolicy): boolean {
     const { misses, refreshes } = this.#tablesOf(codec, policy);
     const id = mapKeyOf(key);
-    return misses.has(id) || refreshes.has(id);
+    return (misses.size > 0 && misses.has(id)) || (refreshes.size > 0 && refreshes.has(id));
   }
 
   /** A miss goes on in a promise's callback, so its loader runs in the caller's async context. */
@@ -176,6 +179,7 @@ export class ReadThrough {
     const early = misses.expectsMiss ? this.#leaseEarly(key, codec, policy) : undefined;
     work.begin();
     const onRead = (result: unknown, hasFailed?: boolean): unknown => {
+      if (early !== undefined) this.#leasingEarly.delete(mapKeyOf(key));
       if (hasFailed || result instanceof NoHit) {
         if (result === UNREAD) this.#expectsTags = true;
         const deadlineMs = startMs + policy.hardMs;
@@ -213,9 +217,12 @@ export class ReadThrough {
     return value === undefined ? ABSENT : value;
   }
 
+  /** Of the concurrent calls for a key only the first asks, since the others will join its load. */
   #leaseEarly(key: Key, codec: Codec, policy: LoadPolicy): Promise<LeaseAnswer> | undefined {
-    if (this.#deps.mayLeaseEarly?.() !== true || this.isLoading(key, codec, policy))
-      return undefined;
+    if (this.#deps.mayLeaseEarly?.() !== true) return undefined;
+    const id = mapKeyOf(key);
+    if (this.#leasingEarly.has(id) || this.isLoading(key, codec, policy)) return undefined;
+    this.#leasingEarly.set(id, true);
     return tryLease(this.#deps, { key, policy, replaces: undefined, onWait: ignore });
   }
 

@@ -157,6 +157,12 @@ describe('after a miss', () => {
     expect(await framesOf('second')).toEqual([[OP_GET, OP_LEASE], [OP_FILL]]);
   });
 
+  test('concurrent calls for a key ask for one lease', async () => {
+    const { client, framesOf } = await afterMiss();
+    for (const _ of [1, 2]) void client.getOrSet('second', () => 'loaded');
+    expect(await framesOf('second')).toEqual([[OP_GET, OP_LEASE, OP_GET, OP_GET], [OP_FILL]]);
+  });
+
   test('a hit takes one, and soon only one request again', async () => {
     const { framesOf } = await afterMiss();
     for (let n = 0; n < 9; n++) expect(await framesOf('first')).toEqual([[OP_GET, OP_LEASE]]);
