@@ -1,6 +1,7 @@
 import { existsSync, readdirSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 import { defineConfig } from 'vitest/config';
+import { OPTIMIZE_LATER } from './test/support/optimizeLater.js';
 import { plainExports } from './test/support/plainExports.js';
 import { bySet, hasFile, NIGHTLY_TITLE, testSet } from './test/support/sets.js';
 import { wallLimit } from './test/support/wallLimit.js';
@@ -65,6 +66,7 @@ function project(name: string, timeoutMs: number, include: string[]) {
       include,
       pool: 'forks' as const,
       isolate,
+      execArgv: isolate ? [] : OPTIMIZE_LATER,
       setupFiles,
       expect: { poll },
       testTimeout: timeoutMs,

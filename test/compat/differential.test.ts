@@ -192,7 +192,7 @@ it.each(
   ] as const),
 )('replies like Redis to stream commands in RESP$version, with $arenas arenas', async (run) => {
   const node = await startNode('--arenas', `${run.arenas}`);
-  await compare(node.respPort, { ...run, count: COMMANDS / 4, favorites: STREAM_NAMES });
+  await compare(node.respPort, { ...run, count: SMALL_COMMANDS / 4, favorites: STREAM_NAMES });
 });
 
 it.each(nightlyAfterFirst([1, 3]))(
@@ -200,10 +200,10 @@ it.each(nightlyAfterFirst([1, 3]))(
   async (arenas) => {
     const { respPort } = await startNode('--threads', '4', '--arenas', `${arenas}`);
     const runs: Run[] = [
-      { version: 2, hasTrees: false, count: COMMANDS / 6 },
-      { version: 2, hasTrees: true, count: COMMANDS / 15 },
-      { version: 3, hasTrees: false, count: COMMANDS / 6, events: arenas > 1 && 'KEA' },
-      { version: 3, hasTrees: true, count: COMMANDS / 15, events: arenas > 1 && 'KEA' },
+      { version: 2, hasTrees: false, count: SMALL_COMMANDS / 6 },
+      { version: 2, hasTrees: true, count: SMALL_COMMANDS / 15 },
+      { version: 3, hasTrees: false, count: SMALL_COMMANDS / 6, events: arenas > 1 && 'KEA' },
+      { version: 3, hasTrees: true, count: SMALL_COMMANDS / 15, events: arenas > 1 && 'KEA' },
     ];
     await Promise.all(
       runs.map((run, n) => compare(respPort, { ...run, prefix: `${arenas}${n}0` })),

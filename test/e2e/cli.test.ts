@@ -330,7 +330,7 @@ describe('connecting to a node', () => {
 });
 
 describe('help', () => {
-  it('shows examples for every command', async () => {
+  it('shows examples for every command @nightly', async () => {
     const main = await run(['--help']);
     for (const name of COMMANDS) expect(main.stdout).toMatch(new RegExp(`^  ${name} `, 'm'));
     expect(main.stdout).toContain('Exit codes:');

@@ -174,7 +174,7 @@ it('watches and near caches follow their own database', async () => {
     .poll(async () => (await near.get('key:0')) && near.nearCache?.hits)
     .toBeGreaterThan(0);
   await waitFor(() => open(1).set('key:0', 'new'));
-  await expect.poll(() => near.get('key:0'), { timeout: 20_000 }).toBe('new');
+  await expect.poll(() => near.get('key:0')).toBe('new');
 });
 
 it('a backup has all databases', async () => {
@@ -196,7 +196,7 @@ it('a backup has all databases', async () => {
   }
 });
 
-it('a load that a quota refuses in part says how much, and exits with 1', async () => {
+it('a load that a quota refuses in part says how much, and exits with 1 @nightly', async () => {
   const [file, client] = [join(tempDir(), 'backup.orlop'), open(6)];
   const items = Array.from({ length: 30 }, (_, n) => [`key:${n}`, 'v'.repeat(10_000)] as const);
   const setQuota = (quota: string) =>

@@ -35,7 +35,7 @@ describe('uWebSockets.js', () => {
     expect(output).toMatch(/"info".*"neither uWebSockets.js nor uws-pack is installed"/);
   });
 
-  it('is not used if it cannot adopt sockets', async () => {
+  it('is not used if it cannot adopt sockets @nightly', async () => {
     const tooOld = 'export const App = () => ({ close() {} })';
     const { output, settings } = await serveWith({ ...NO_UWS, 'uWebSockets.js': tooOld });
     expect(settings).toMatchObject({ listener: 'portable' });

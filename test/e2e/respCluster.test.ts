@@ -231,7 +231,7 @@ describe('in order', () => {
     await client.call('FLUSHALL');
   });
 
-  it('sends no gossip for the requests of clients, however many there are', async () => {
+  it('sends no gossip for the requests of clients, however many there are @nightly', async () => {
     const count = 150;
     const countSent = () =>
       fetchMetric(cluster.at(0), 'orlop_gossip_datagrams_total{direction="sent"}');

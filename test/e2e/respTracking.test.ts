@@ -243,7 +243,7 @@ it('keeps its gauges when a thread runs its first commands over HTTP', async () 
     const { text } = await request(server, keyOf('root'), '/metrics');
     return /^orlop_resp_tracking_clients (\d+)/m.exec(text)?.[1];
   };
-  await expect.poll(clients, { timeout: 20_000 }).toBe('4');
+  await expect.poll(clients).toBe('4');
 });
 
 it('flushes when the role changes, and then keeps to the new one', async () => {

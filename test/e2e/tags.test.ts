@@ -517,7 +517,8 @@ describe('the key of a tag', () => {
       cache.getOrSet(`page:${id}`, () => html, { ttl, tags: [`order:${id}`] });
     // Their tags take more than the quota.
     const pages = 1500;
-    for (let id = 0; id < pages; id++) await page(id, '1s', 'old');
+    for (let first = 0; first < pages; first += 10)
+      await Promise.all(Array.from({ length: 10 }, (_, n) => page(first + n, '1s', 'old')));
     expect(await cache.set('lasting', 'v')).toBe(true);
     await page(pages, '1h', 'first');
     expect(await page(pages, '1h', 'second')).toBe('first');

@@ -270,7 +270,7 @@ describe.each(nightlyAfterFirst(LISTENER_NAMES))('the %s listener', (listener) =
   });
 });
 
-it('a key is rotated under load without a failed or repeated call', async () => {
+it('a key is rotated under load without a failed or repeated call @nightly', async () => {
   const file = join(folder.path, 'rotation.yaml');
   const first = await user(file, 'add app --role writer');
   expect(first).toMatch(/^orlop_[\w-]{43}\n$/);

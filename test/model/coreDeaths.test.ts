@@ -9,8 +9,7 @@ const CASES = [
   { build: 'release', publish: false },
 ] as const;
 
-// test/stress/coreDeaths.nightly.test.ts covers the last case in CI.
-describe.each(CASES.slice(0, bySet({ quick: 2, nightly: 3 })))(
+describe.each(CASES.slice(0, bySet({ quick: 1, nightly: 3 })))(
   'threads that die ($build, feed: $publish, arenas: $arenas)',
   (options) => {
     test('leave nothing locked, and their memory is reclaimed', async () => {

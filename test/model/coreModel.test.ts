@@ -7,7 +7,7 @@ import { shrinkStep } from '../../src/store/sweeper.js';
 import type { CoreBuild } from '../../src/store/wasm.js';
 import { MIB, Rig, START_MS } from '../support/rig.js';
 import { checkProperty } from '../support/seed.js';
-import { bySet } from '../support/sets.js';
+import { bySet, nightlyAfterFirst } from '../support/sets.js';
 import { bytesOf, FLAG, OP, type Request, STATUS } from '../support/wire.js';
 import { Disk } from './support/disk.js';
 import { Oracle } from './support/oracle.js';
@@ -323,7 +323,7 @@ describe.each(BUILDS)('the core against a Map model (%s)', (build) => {
   });
 
   test.each(
-    POLICIES.flatMap((policy) => [
+    nightlyAfterFirst(POLICIES).flatMap((policy) => [
       { policy, arenas: 1, memoryBytes: 400_000 },
       { policy, arenas: 3, memoryBytes: 900_000 },
     ]),

@@ -16,7 +16,7 @@ import { Network } from './support/loads/network.js';
 import { type Cache, PADDING, Run, type System } from './support/loads/run.js';
 
 const FILE = 'test/model/getOrSet.test.ts';
-const RUNS = Math.ceil(bySet({ ci: 150, nightly: 3000 }) * effort);
+const RUNS = Math.ceil(bySet({ ci: 90, nightly: 3000 }) * effort);
 const STEPS = 40;
 
 const RULES = [

@@ -239,7 +239,7 @@ const MUTANTS: Readonly<Record<string, Implementation>> = {
 };
 
 describe('single-decree Paxos', () => {
-  test('never chooses two values under any message order', () => {
+  test('never chooses two values under any message order @nightly', () => {
     const { states, chosen, violated } = explore(PRODUCTION, BALLOTS);
     console.info(`${states} states`);
     expect(violated).toBe(false);

@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { packageFile, packageRoot } from '../../src/base/packageRoot.js';
 import { plainEnvironment } from '../e2e/support/server.js';
+import { nightlyAfterFirst } from '../support/sets.js';
 import { tempDir } from '../support/tempDir.js';
 
 /** Typical use of each entry point, plus one error that the types must catch. */
@@ -123,32 +124,30 @@ describe('the package', () => {
     expect([stderr, stdout]).toEqual(['', 'true\n']);
   });
 
-  it.each([
-    ['ES modules', '--exactOptionalPropertyTypes --module node16'],
-    ['CommonJS', '--esModuleInterop --module commonjs --moduleResolution node10'],
-  ])(
-    'has types that compile in strict mode (%s)',
-    (kind, modules) => {
-      const folder = tempDir();
-      mkdirSync(join(folder, 'node_modules'));
-      symlinkSync(packageRoot(), join(folder, 'node_modules', 'orlop'));
-      const type = kind === 'CommonJS' ? 'commonjs' : 'module';
-      writeFileSync(join(folder, 'package.json'), JSON.stringify({ type }));
-      writeFileSync(join(folder, 'program.ts'), PROGRAM);
-      writeFileSync(join(folder, 'required.cts'), REQUIRING_PROGRAM);
-      const compiler = packageFile('node_modules', 'typescript', 'bin', 'tsc');
-      const flags = `--noEmit --strict ${NEEDED_TYPES} --target es2022 ${modules}`;
-      const typeRoots = packageFile('node_modules', '@types');
-      const args = [compiler, ...flags.split(' '), '--typeRoots', typeRoots, ...PROGRAM_FILES];
-      const { stdout, status } = spawnSync(process.execPath, args, {
-        cwd: folder,
-        encoding: 'utf8',
-      });
-      expect(stdout).toBe('');
-      expect(status).toBe(0);
-    },
-    240_000,
-  );
+  it.each(
+    nightlyAfterFirst([
+      ['ES modules', '--exactOptionalPropertyTypes --module node16'],
+      ['CommonJS', '--esModuleInterop --module commonjs --moduleResolution node10'],
+    ]),
+  )('has types that compile in strict mode (%s)', (kind, modules) => {
+    const folder = tempDir();
+    mkdirSync(join(folder, 'node_modules'));
+    symlinkSync(packageRoot(), join(folder, 'node_modules', 'orlop'));
+    const type = kind === 'CommonJS' ? 'commonjs' : 'module';
+    writeFileSync(join(folder, 'package.json'), JSON.stringify({ type }));
+    writeFileSync(join(folder, 'program.ts'), PROGRAM);
+    writeFileSync(join(folder, 'required.cts'), REQUIRING_PROGRAM);
+    const compiler = packageFile('node_modules', 'typescript', 'bin', 'tsc');
+    const flags = `--noEmit --strict ${NEEDED_TYPES} --target es2022 ${modules}`;
+    const typeRoots = packageFile('node_modules', '@types');
+    const args = [compiler, ...flags.split(' '), '--typeRoots', typeRoots, ...PROGRAM_FILES];
+    const { stdout, status } = spawnSync(process.execPath, args, {
+      cwd: folder,
+      encoding: 'utf8',
+    });
+    expect(stdout).toBe('');
+    expect(status).toBe(0);
+  });
 
   it('runs a node, a client and a cache in one program', () => {
     const { stdout, stderr, status } = runModule(`

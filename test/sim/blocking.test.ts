@@ -89,7 +89,7 @@ it('a pop whose response is lost is not repeated', async () => {
   expect(await cluster.command('a', 'lrange', '0', '-1')).toBe('*1 $1 2');
 });
 
-it('waiters follow their key to a node that joins', async () => {
+it('waiters follow their key to a node that joins @nightly', async () => {
   const cluster = new Cluster();
   const sockets = await cluster.block('d', 'a', 'b');
   const masterOf = () => cluster.node('d').view.masterOf(Buffer.from(cluster.key))?.id;

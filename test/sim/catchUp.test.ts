@@ -6,6 +6,7 @@ import { requestFrame } from '../../src/protocol/request.js';
 import { STATUS } from '../../src/protocol/status.js';
 import * as wire from '../../src/protocol/wire.js';
 import { PEER } from '../../src/security/principal.js';
+import { nightlyAfterFirst } from '../support/sets.js';
 import { SimulatedQueueCluster } from './queueCluster.js';
 import { freeWorlds, World } from './world.js';
 
@@ -95,7 +96,7 @@ describe.each(['multi-master', 'primary-replica'])('%s', (strategy) => {
     for (const key of undelivered) expect(fixture.nodesWith(key)).toEqual(['n1', 'n2']);
   });
 
-  it.each([100, 5_000])(
+  it.each(nightlyAfterFirst([100, 5_000]))(
     'a short absence examines only the missed ones of %i keys',
     async (keys) => {
       const fixture = await Fixture.start(keys, strategy);

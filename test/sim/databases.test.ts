@@ -163,7 +163,7 @@ class Run {
   }
 }
 
-it('two tenants see the same after their databases are swapped', async () => {
+it('two tenants see the same after their databases are swapped @nightly', async () => {
   const database = 1 + (seed % 15);
   const [first, second] = [new Run([0, database]), new Run([database, 0])];
   await first.run();

@@ -17,6 +17,7 @@ import { KEYSPACE_COMMANDS } from '../../src/redis/engine/commandTable.js';
 import type { KeyspaceCommand } from '../../src/redis/engine/redisCommand.js';
 import { loadScriptEngine } from '../../src/redis/scripting/evalCommands.js';
 import type { Strategy } from '../../src/topology/topology.js';
+import { nightlyAfterFirst } from '../support/sets.js';
 import { RespSocket } from './respSocket.js';
 import { ScriptedCluster } from './scriptedCluster.js';
 
@@ -215,14 +216,16 @@ describe('every Redis command on keys', () => {
 
   // A primary misses no writes.
   it.each([
-    ['multi-master', 'quorum', 'alone', 'a', ['b', 'c']],
-    ['multi-master', 'quorum', 'alone', 'd', ['b', 'c']],
-    ['multi-master', 'quorum', 'in a transaction', 'b', ['b', 'c']],
     ['multi-master', 'quorum', 'in a script', 'd', ['b', 'c']],
-    ['multi-master', 'all', 'alone', 'b', ['c']],
-    ['primary-replica', 'quorum', 'alone', 'd', OWNERS],
     ['primary-replica', 'all', 'in a transaction', 'b', OWNERS],
-    ['chain', 'quorum', 'alone', 'b', OWNERS],
+    ...nightlyAfterFirst([
+      ['multi-master', 'quorum', 'alone', 'a', ['b', 'c']],
+      ['multi-master', 'quorum', 'alone', 'd', ['b', 'c']],
+      ['multi-master', 'quorum', 'in a transaction', 'b', ['b', 'c']],
+      ['multi-master', 'all', 'alone', 'b', ['c']],
+      ['primary-replica', 'quorum', 'alone', 'd', OWNERS],
+      ['chain', 'quorum', 'alone', 'b', OWNERS],
+    ]),
   ] as const)('%s at %s, %s, through %s', async (strategy, level, form, id, holders) => {
     const cluster = await new Cluster(strategy).createFixtures();
     cluster.setLevel(level);

@@ -14,6 +14,7 @@ import { DEMOTION_MS, Fixture, ONE_QUEUE, QUEUE, QUEUE_KEY } from './durableFixt
 import { freeWorlds } from './world.js';
 
 const FLUSH = { opcode: wire.OP_CLEAR, encoding: clearTarget(QUEUE.database) };
+const ROLES = nightlyAfterFirst(['successor', 'follower']);
 
 beforeAll(loadScriptEngine);
 afterEach(() => freeWorlds());
@@ -49,20 +50,23 @@ describe('no request fails', () => {
     await workload.check();
   });
 
-  it.each(strategies)('from two copies to three and back, with restarts, %s', async (strategy) => {
-    const fixture = await Fixture.start(3, { ...ONE_QUEUE, strategy, replicas: '2' });
-    const [master, other] = await fixture.roles();
-    const { view, cluster } = fixture.cluster.node(other);
-    for (const replicas of [3, 2]) {
-      await fixture.workload.work(600);
-      cluster.metadata.propose({ kind: 'setReplicas', replicas });
-      await fixture.workload.work(200);
-      expect(view.topology?.previous).toBeDefined();
-      await fixture.restartUnderLoad(master);
-      await fixture.expectNoFailure();
-      expect(view.chainOf(QUEUE_KEY)).toHaveLength(replicas);
-    }
-  });
+  it.each(strategies)(
+    'from two copies to three and back, with restarts, %s @nightly',
+    async (strategy) => {
+      const fixture = await Fixture.start(3, { ...ONE_QUEUE, strategy, replicas: '2' });
+      const [master, other] = await fixture.roles();
+      const { view, cluster } = fixture.cluster.node(other);
+      for (const replicas of [3, 2]) {
+        await fixture.workload.work(600);
+        cluster.metadata.propose({ kind: 'setReplicas', replicas });
+        await fixture.workload.work(200);
+        expect(view.topology?.previous).toBeDefined();
+        await fixture.restartUnderLoad(master);
+        await fixture.expectNoFailure();
+        expect(view.chainOf(QUEUE_KEY)).toHaveLength(replicas);
+      }
+    },
+  );
 
   it('while a rolling restart adds the quota, and status names who lacks it @nightly', async () => {
     const fixture = await Fixture.start(3, { quota: '2=4mb' });
@@ -228,7 +232,7 @@ it('gives a returning owner a clear and more keys than a batch holds', async () 
   expect(await fixture.cluster.findDisagreement(QUEUE, keys)).toBeUndefined();
 });
 
-it.each(['successor', 'follower'])('a %s that lacks much never holds a part', async (role) => {
+it.each(ROLES)('a %s that lacks much never holds a part', async (role) => {
   const fixture = await Fixture.start(3, ONE_QUEUE);
   const { cluster, workload } = fixture;
   const [master] = await fixture.roles();
@@ -252,7 +256,7 @@ it.each(['successor', 'follower'])('a %s that lacks much never holds a part', as
   expect(countAt(behind)).toBe(keys.length);
 });
 
-it.each(['successor', 'follower'])('a %s resolves ties between regions', async (role) => {
+it.each(ROLES)('a %s resolves ties between regions', async (role) => {
   const fixture = await Fixture.start(3, ONE_QUEUE);
   const { cluster } = fixture;
   const [master] = await fixture.roles();
@@ -494,7 +498,7 @@ describe('a database that becomes unsharded', () => {
     expect([view.unsharded, await fixture.set(other, 'k')]).toEqual([0, 'OK']);
   });
 
-  it('is durable at once, if it was before', async () => {
+  it('is durable at once, if it was before @nightly', async () => {
     const fixture = await Fixture.start(3, SHARDED, 2);
     const [a] = await fixture.roles();
     await fixture.set(a, 'old');
@@ -542,7 +546,7 @@ describe('a database that becomes sharded', () => {
   it.each([
     ['a cache', undefined],
     ['a durable database @nightly', ONE_QUEUE.quota],
-    ['a durable database beside a sharded one', '2=2mb:noeviction,3=2mb:noeviction'],
+    ['a durable database beside a sharded one @nightly', '2=2mb:noeviction,3=2mb:noeviction'],
   ])('keeps each racing increment of %s, also through a crash', async (_, quota) => {
     const fixture = await Fixture.start(3, { quota }, 1);
     const { cluster } = fixture;

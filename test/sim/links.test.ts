@@ -29,7 +29,7 @@ test.each(nightlyAfterFirst(FAULTS))(
   },
 );
 
-test.each(['multi-master', 'primary-replica'] as const)(
+test.each(nightlyAfterFirst(['multi-master', 'primary-replica']))(
   'with one copy and %s, both ends of a broken link keep their keys, also after a restart',
   (strategy) => {
     const fleet = new Fleet('abc', { hasDataDir: true, strategy, settings: { replicas: 1 } });
@@ -82,7 +82,7 @@ test('with two copies, a broken link loses no edit, and blocks no other change o
   }
 });
 
-test('a link that keeps failing soon moves no role any more', () => {
+test('a link that keeps failing soon moves no role any more @nightly', () => {
   const fleet = new Fleet('abc');
   const { world } = fleet;
   const versions = Array.from({ length: 7 }, () => {
@@ -118,6 +118,6 @@ test.each<[PathFault, string]>([
     }
 });
 
-describe('random faults of paths', () => testAllSeeds('links'));
+describe('random faults of paths @nightly', () => testAllSeeds('links'));
 
-describe('the loss of a zone', () => testAllSeeds('zone'));
+describe('the loss of a zone @nightly', () => testAllSeeds('zone'));

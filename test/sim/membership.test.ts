@@ -29,7 +29,7 @@ describe('a killed node', () => {
 });
 
 describe('a healthy node', () => {
-  it(`is never declared dead in ${HOURS} hours of seven nodes at 5 % loss`, () => {
+  it(`is never declared dead in ${HOURS} hours of seven nodes at 5 % loss @nightly`, () => {
     const { died, suspected, probes } = measureFalsePositives(2, 7, 0.05, HOURS * HOUR_MS);
     expect(probes).toBeGreaterThan(100_000);
     // The loss must cause suspicions, or the test proves nothing.

@@ -105,9 +105,11 @@ describe('a node that enters a cluster', () => {
 
   it.each<[(typeof ways)[number], Strategy, number]>([
     ['cluster add', 'multi-master', 0],
-    ['cluster add', 'chain', clearTarget(0)],
-    ['--join', 'multi-master', clearTarget(0)],
-    ['--join', 'primary-replica', 0],
+    ...nightlyAfterFirst<[(typeof ways)[number], Strategy, number]>([
+      ['--join', 'multi-master', clearTarget(0)],
+      ['cluster add', 'chain', clearTarget(0)],
+      ['--join', 'primary-replica', 0],
+    ]),
   ])('by %s under %s, its own clear of target %i ends', async (way, strategy, target) => {
     const fleet = new Fleet('abc', { hasDataDir: true, strategy });
     fleet.start('d', 'd');
@@ -454,7 +456,7 @@ it('a node rejects scans while it is recovering or has no majority', () => {
   expect(scan()).toBe(STATUS.UNAVAILABLE);
 });
 
-it.each<Strategy>(['multi-master', 'primary-replica'])(
+it.each(nightlyAfterFirst<Strategy>(['multi-master', 'primary-replica']))(
   'a forced recovery supersedes a majority that was only partitioned: %s',
   (strategy) => {
     const fleet = new Fleet('abc', { hasDataDir: true, strategy });

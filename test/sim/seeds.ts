@@ -17,15 +17,15 @@ const SEEDS: Readonly<Record<string, number>> = {
   replaced: bySet({ ci: 2, nightly: 200 }),
   raft: bySet({ ci: 2, nightly: 300 }),
   strong: bySet({ ci: 1, nightly: 200 }),
-  operator: bySet({ ci: 6, nightly: 200 }),
+  operator: bySet({ ci: 3, nightly: 200 }),
   combined: bySet({ ci: 1, nightly: 60 }),
   relay: bySet({ ci: 1, nightly: 100 }),
   handover: bySet({ ci: 1, nightly: 100 }),
   kills: bySet({ ci: 4, nightly: 200 }),
   crash: bySet({ ci: 1, nightly: 100 }),
-  sending: bySet({ ci: 12, nightly: 400 }),
+  sending: bySet({ ci: 6, nightly: 400 }),
   queue: bySet({ ci: 2, nightly: 500 }),
-  damage: bySet({ ci: 2, nightly: 100 }),
+  damage: bySet({ ci: 1, nightly: 100 }),
   links: bySet({ ci: 1, nightly: 100 }),
   zone: 1,
   full: bySet({ ci: 1, nightly: 15 }),
@@ -33,7 +33,7 @@ const SEEDS: Readonly<Record<string, number>> = {
 };
 const AT_A_TIME = bySet({ ci: 2, nightly: 10 });
 /** The first seed of each batch of these runs twice, to check that runs are deterministic. */
-const REPEATED = bySet({ ci: ['combined'], nightly: Object.keys(SEEDS) });
+const REPEATED = bySet({ ci: ['kills'], nightly: Object.keys(SEEDS) });
 
 /** Defines tests that run a scenario's seeds in batches. */
 export function testAllSeeds(name: string): void {

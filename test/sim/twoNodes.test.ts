@@ -239,7 +239,7 @@ it('a single node goes on if the one that joins it crashes', () => {
   fleet.expectHealthy('ab');
 });
 
-const SEEDS = Array.from({ length: bySet({ ci: 2, nightly: 100 }) }, (_, n) => n + 1);
+const SEEDS = Array.from({ length: bySet({ ci: 1, nightly: 100 }) }, (_, n) => n + 1);
 
 it.each(SEEDS)('stops, crashes and cuts in any order lose no edit, with seed %i', (seed) => {
   const strategy = ['multi-master', 'primary-replica', 'multi-master', 'chain'][seed % 4] ?? '';

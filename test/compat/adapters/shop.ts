@@ -103,7 +103,7 @@ export function describeShop(deployment: Deployment): void {
     expect(await (await visit(`${two}/cart`)).json()).toEqual([{ id: 'tea', count: 1, price: 6 }]);
   });
 
-  it('shares all but the limits between two regions', async () => {
+  it('shares all but the limits between two regions @nightly', async () => {
     const shop = new Shop();
     const [euNode = '', usNode = ''] = await startRegions();
     const eu = await shop.start([euNode], { REGION: 'eu' });

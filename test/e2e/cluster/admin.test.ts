@@ -238,7 +238,7 @@ describe('a local cluster', () => {
     expect(await orlop(['dev', '--name', 'a'])).toMatchObject({ code: 2, stderr });
   });
 
-  it('runs in one terminal, reloads on SIGHUP and exits on SIGINT', async () => {
+  it('runs in one terminal, reloads on SIGHUP and exits on SIGINT @nightly', async () => {
     const base = 20_000 + 40 * Math.floor(Math.random() * 300);
     const main = packageFile('dist', 'src', 'main.js');
     const flags = ['dev', '--nodes', '3', '--port', String(base), '--memory', '16mb'];

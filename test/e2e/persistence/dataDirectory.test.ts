@@ -32,7 +32,7 @@ it('the data directory must be writable', async () => {
   );
 });
 
-it('the data directory must have free space, even with an existing log', async () => {
+it('the data directory must have free space, even with an existing log @nightly', async () => {
   const full = ['-e', 'trace=pwrite64', '-e', 'inject=pwrite64:error=ENOSPC'];
   const message = `cannot use ${temp.dataDir} as the data directory: ENOSPC`;
   expect(await startupError(full)).toMatch(message);

@@ -9,7 +9,7 @@ import { SUPPORTED_VERSIONS } from '../../../src/base/clusterVersion.js';
 import { connect } from '../../../src/client/index.js';
 import type { StatusDocument } from '../../../src/protocol/http/clusterDocuments.js';
 import { PREVIOUS_RELEASE } from '../../support/releases.js';
-import { bySet } from '../../support/sets.js';
+import { bySet, nightlyAfterFirst } from '../../support/sets.js';
 import { useTempDir } from '../../support/tempDir.js';
 import { orlop } from '../support/cli.js';
 import { fetchMetric } from '../support/documents.js';
@@ -25,11 +25,11 @@ type Build = 'earlier' | 'current';
 type Step = readonly [node: number, Build, NodeJS.Signals];
 
 const UPGRADE: readonly Step[] = [0, 1, 2].map((n) => [n, 'current', 'SIGTERM']);
-const ROLLBACK: readonly Step[] = [
+const ROLLBACK = nightlyAfterFirst<Step>([
   [1, 'earlier', 'SIGKILL'],
   [2, 'earlier', 'SIGTERM'],
   [0, 'earlier', 'SIGTERM'],
-];
+]);
 /** Acknowledged by each writer, after each step. */
 const WRITES_PER_STEP = bySet({ ci: 3, nightly: 30 });
 const PAUSE_MS = bySet({ ci: 100, nightly: 20 });
@@ -208,7 +208,7 @@ it('upgrades, rolls back and raises the version without losing a write', async (
   // On a starved machine a node can lose its lease for a moment. Only an error is retried.
   const read = () => readContents({ server: cluster.at(1), connect });
   expect(await vi.waitFor(read, { timeout: 60_000, interval: 500 })).toEqual(contents);
-  for (const step of UPGRADE) await take(step);
+  for (const step of UPGRADE) if (isEarlier(step[0])) await take(step);
 
   const [a, b, c] = cluster.abc;
   const status = await orlop(['cluster', 'status', '--url', b.url, '--timeout', '60s']);

@@ -16,6 +16,7 @@ import { DataKeys } from '../../../src/persistence/disk/encryption.js';
 import { type ManifestFile, readManifest } from '../../../src/persistence/format/manifest.js';
 import { readHeader } from '../../../src/persistence/format/manifestCheck.js';
 import { STORED_RELEASES } from '../../support/releases.js';
+import { nightlyAfterFirst } from '../../support/sets.js';
 import { tempDir } from '../../support/tempDir.js';
 import { orlop } from '../support/cli.js';
 import { fetchMetric } from '../support/documents.js';
@@ -85,6 +86,8 @@ describe.each(STORED_RELEASES)('the release %s', (release) => {
 
   // The cluster of bc885c9a has a version that this release must raise.
   const mark = [STORED_RELEASES.at(-1), 'bc885c9a'].includes(release) ? '' : ' @nightly';
+  // A compaction writes today's format, so plain CI restarts only one release's cluster after it.
+  const readers = release === STORED_RELEASES.at(-1) ? [0, 2] : nightlyAfterFirst([0, 2]);
   it(`has its cluster opened, with every write of any durable copy${mark}`, async () => {
     const { folder, expected } = unpack(release);
     const key = rotateKey(folder);
@@ -102,13 +105,15 @@ describe.each(STORED_RELEASES)('the release %s', (release) => {
       await expect.poll(async () => (await list()).status).toBe(200);
       // On a starved machine a node can lose its majority for a moment. Only an error is retried.
       const read = () => readContents({ server: cluster.at(n), connect });
-      expect(await vi.waitFor(read, { timeout: 30_000, interval: 500 })).toEqual(expected.cluster);
+      expect(await vi.waitFor(read, { timeout: 90_000, interval: 500 })).toEqual(expected.cluster);
     };
     await startAndRead(0);
     const version = () => fetchMetric(cluster.at(0), 'orlop_cluster_version');
     await expect.poll(version).toBeGreaterThanOrEqual(SUPPORTED_VERSIONS.lowest);
     for (const name of MEMBERS) await waitUntilCompacted(folder, name);
-    await cluster.stop('SIGTERM');
-    await startAndRead(2);
+    for (const n of readers.slice(1)) {
+      await cluster.stop('SIGTERM');
+      await startAndRead(n);
+    }
   });
 });

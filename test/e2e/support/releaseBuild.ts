@@ -1,7 +1,15 @@
 /** Builds a release from the history of the repository, unchanged. */
 import { execFile } from 'node:child_process';
 import { createHash } from 'node:crypto';
-import { existsSync, mkdtempSync, readFileSync, renameSync, rmSync, symlinkSync } from 'node:fs';
+import {
+  cpSync,
+  existsSync,
+  mkdtempSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  symlinkSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
@@ -36,6 +44,9 @@ async function build(commit: string, folder: string): Promise<void> {
   await run('tar', ['-xf', archive], { cwd: folder });
   rmSync(archive);
   await installDependencies(folder);
+  // The release's build keeps this checkout's Lua if the stamp shows that its inputs are the same.
+  for (const path of [join('build', 'lua.wasm'), join('build', 'stamps', 'lua')])
+    cpSync(packageFile(path), join(folder, path));
   await run(process.execPath, [join('scripts', 'build.mjs'), ...TARGETS], { cwd: folder });
 }
 

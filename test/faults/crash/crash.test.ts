@@ -18,9 +18,7 @@ import { simulatePowerLoss } from './scenarios/simulatedPowerLoss.js';
 const CI_COUNTS: Readonly<Record<string, number>> = {
   torn: 100,
   device: 2,
-  'kill-everysec': 3,
   'kill-encrypted': 2,
-  'kill-tier': 2,
 };
 /** The share of each scenario's small count that the nightly set runs. */
 const NIGHTLY_SHARE = 0.34;

@@ -11,6 +11,7 @@ import { memoryOf } from '../../explorer/arenaMap.js';
 import { auditArena } from '../../explorer/audit.js';
 import { Rig } from '../../support/rig.js';
 import { seed } from '../../support/seed.js';
+import { bySet } from '../../support/sets.js';
 import { FLAG, OP, type Request, STATUS } from '../../support/wire.js';
 import { Oracle } from './oracle.js';
 
@@ -18,6 +19,8 @@ const LANES = 1;
 const FRAMES = 130;
 const FRAME_REQUESTS = 24;
 const KEYS = 2000;
+/** Plain CI fails only one allocation in this many. Its seed selects which. */
+const STRIDE = bySet({ ci: 5, nightly: 1 });
 /** Statuses allowed for a request that gets no memory. */
 const REJECTIONS = new Set<number>([STATUS.NO_SPACE, STATUS.BUSY]);
 
@@ -90,7 +93,7 @@ export function checkFailures(policy: Policy): void {
   expect(baseline.problems()).toEqual([]);
   expect(baseline.rejected).toBe(0);
   expect(allocations).toBeGreaterThan(80);
-  for (let failAt = 1; failAt <= allocations; failAt++) {
+  for (let failAt = 1 + (seed % STRIDE); failAt <= allocations; failAt += STRIDE) {
     const run = new Run(policy, failAt);
     run.play();
     expect({ seed, failAt, problems: run.problems() }).toEqual({

@@ -2,13 +2,19 @@
 import ts from 'typescript';
 import type { Finding, Source } from './sources.js';
 
+/** No rule needs the syntax of a comment. */
+const OPTIONS = {
+  languageVersion: ts.ScriptTarget.ES2022,
+  jsDocParsingMode: ts.JSDocParsingMode.ParseNone,
+};
+
 const parsed = new WeakMap<Source, ts.SourceFile>();
 
 /** Parses a TypeScript or AssemblyScript file, with caching. */
 export function treeOf(source: Source): ts.SourceFile {
   const known = parsed.get(source);
   if (known !== undefined) return known;
-  const tree = ts.createSourceFile(source.path, source.text, ts.ScriptTarget.ES2022, true);
+  const tree = ts.createSourceFile(source.path, source.text, OPTIONS, true);
   parsed.set(source, tree);
   return tree;
 }

@@ -159,7 +159,7 @@ describe('after a miss', () => {
 
   test('concurrent calls for a key ask for one lease', async () => {
     const { client, framesOf } = await afterMiss();
-    for (const _ of [1, 2]) void client.getOrSet('second', () => 'loaded');
+    for (const _ of [1, 2]) void client.getOrSet('second', () => 'second');
     expect(await framesOf('second')).toEqual([[OP_GET, OP_LEASE, OP_GET, OP_GET], [OP_FILL]]);
   });
 

@@ -4,7 +4,7 @@ import { seededRandom } from '../../../src/base/random.js';
 import { POLICIES } from '../../../src/config/config.js';
 import { describeBuilds } from '../../support/builds.js';
 import { MIB, type Rig } from '../../support/rig.js';
-import { bySet } from '../../support/sets.js';
+import { bySet, nightlyAfterFirst } from '../../support/sets.js';
 import { OP, STATUS } from '../../support/wire.js';
 import { zipf } from '../../support/zipf.js';
 
@@ -119,7 +119,7 @@ describeBuilds('a full arena in steady state', (open) => {
 
 describeBuilds('a full arena', (open) => {
   test('evicts and never fails a write that fits', () => {
-    for (const policy of POLICIES) {
+    for (const policy of nightlyAfterFirst(POLICIES)) {
       const rig = open({ memoryBytes: 2 * MIB, segmentBytes: 8192, policy });
       const random = seededRandom(11);
       for (let index = 0; index < 30_000; index++) {

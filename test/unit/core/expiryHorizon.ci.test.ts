@@ -15,6 +15,7 @@ import { mergeOf } from '../../support/collections.js';
 import { edit } from '../../support/edits.js';
 import { fingerprintOf, grow, mergeAll, partsOf, responseTo } from '../../support/parts.js';
 import { MIB, type Rig, START_MS } from '../../support/rig.js';
+import { nightlyAfterFirst } from '../../support/sets.js';
 import { FLAG, OP, STATUS } from '../../support/wire.js';
 
 const PEEK = FLAG.PEEK | FLAG.WITH_META | FLAG.NO_VALUE;
@@ -79,7 +80,7 @@ describeStores('an item that has expired by the clock, but not by the horizon', 
 });
 
 describeBuilds('an item that has expired by the clock, but not by the horizon', (open) => {
-  test.each(POLICIES)('survives a full cache under %s', (policy) => {
+  test.each(nightlyAfterFirst(POLICIES))('survives a full cache under %s', (policy) => {
     const rig = openHeld(open, { policy, memoryBytes: 8 * MIB });
     const keys = Array.from({ length: 3000 }, (_, n) => `key ${n}`);
     for (const key of keys) rig.set(key, 'v'.repeat(200), { ttlMs: HOUR_MS });

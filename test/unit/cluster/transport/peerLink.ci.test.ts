@@ -84,11 +84,11 @@ test.each([
   closing.push(() => link.stop());
   link.start();
   if (!isExpected) {
-    await expect.poll(() => wrongPeers.length, { timeout: 5000 }).toBeGreaterThan(0);
+    await expect.poll(() => wrongPeers.length).toBeGreaterThan(0);
     expect([link.up, runs]).toEqual([false, []]);
     helloBody = { node: 'b', boot: BOOT, run: RUN };
   }
-  await expect.poll(() => link.up, { timeout: 5000 }).toBe(true);
+  await expect.poll(() => link.up).toBe(true);
   expect(runs).toEqual([RUN]);
 });
 
@@ -112,7 +112,7 @@ test('a link stays down if the HELLO response is malformed', async () => {
   });
   closing.push(() => link.stop());
   link.start();
-  await expect.poll(() => attempts, { timeout: 5000 }).toBeGreaterThan(1);
+  await expect.poll(() => attempts).toBeGreaterThan(1);
   expect(link.up).toBe(false);
 });
 
@@ -217,7 +217,7 @@ async function linkWithManualTimers() {
   const [other, { socket }] = (await once(server, 'connection')) as [WebSocket, IncomingMessage];
   socket.on('error', (error: NodeJS.ErrnoException) => state.failures.push(error.code));
   other.on('message', () => other.send(HELLO_RESPONSE));
-  await expect.poll(() => link.up, { timeout: 5000 }).toBe(true);
+  await expect.poll(() => link.up).toBe(true);
   const passSeconds = async (seconds: number): Promise<void> => {
     for (let n = 0; n < seconds; n++) {
       timers.advance(1000);
@@ -235,7 +235,7 @@ test('a silent connection is reset, discarding unsent data', async () => {
   await passSeconds(10);
   expect(state.downs).toBe(1);
   other.resume();
-  await expect.poll(() => state.failures, { timeout: 5000 }).toEqual(['ECONNRESET']);
+  await expect.poll(() => state.failures).toEqual(['ECONNRESET']);
 });
 
 test('a connection that is slow to take a large frame is reset only once it stops', async () => {

@@ -87,7 +87,7 @@ test('does not write to a cleanly closed file', async () => {
   expect(calls.filter(({ name }) => name === 'write' || name === 'sync')).toEqual([]);
 });
 
-test('repeated restarts keep the file count and folder listings bounded', async () => {
+test('repeated restarts keep the file count and folder listings bounded @nightly', async () => {
   const [folder, memoryBytes] = [newFolder(), 16 * MIB];
   const device = new FaultyDevice(systemDevice);
   let files = 0;

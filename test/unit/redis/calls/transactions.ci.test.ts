@@ -272,7 +272,7 @@ function compareWithOneArena(count: number): void {
 }
 
 test('commands on keys of two arenas reply as in one', () => compareWithOneArena(3));
-test('commands on trees of two arenas reply as in one', () => compareWithOneArena(600));
+test('commands on trees of two arenas reply as in one @nightly', () => compareWithOneArena(600));
 
 test('a transaction that one arena refuses stores nothing in the other', async () => {
   const f = await CallFixture.start(undefined, [

@@ -44,7 +44,7 @@ async function missingKeys(client: Client, keys: number, value: string): Promise
 }
 
 describe('range splitting', () => {
-  it('splits ranges until all are within the size limit, without data loss @nightly', async () => {
+  it('splits ranges until all are within the size limit, without data loss', async () => {
     const cluster = await TestCluster.start([
       ...NO_FAULTS,
       ...RANGES,
