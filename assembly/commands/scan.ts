@@ -44,7 +44,7 @@ import {
 import {
   isAlive, isLease, isVisibleToPeers, itemFootprint, replicatedVersion, valueLength,
 } from "../memory/itemStatus";
-import { NODE_CHARGE_FACTOR } from "../memory/quota";
+import { NODE_CHARGE_FACTOR, isDurable } from "../memory/quota";
 import { isStub, stubLength } from "../memory/stub";
 import { isDraft, isTree } from "../memory/treeNode";
 import { readClearVersion, setClock } from "../memory/version";
@@ -156,7 +156,9 @@ export function scan(): u32 {
 /** The host must keep the evicted keys that a client's page has passed over from coming back. */
 function countPage(): void {
   count(COUNTER_SCAN_OK);
-  if (isOneDatabase) atomic.add<u32>(H_CLIENT_SCANS, 1);
+  if (!isOneDatabase || isDurable(database)) return;
+  atomic.add<u32>(H_CLIENT_SCANS, 1);
+  atomic.notify(H_CLIENT_SCANS, 1);
 }
 
 /** How full a walk's page is: its largest share of any limit. */

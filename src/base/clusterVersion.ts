@@ -34,6 +34,8 @@ export const FEATURES = {
   followedRemotes: 4,
   /** A thread sends its peers the records of its feed unchanged. */
   recordStreams: 4,
+  /** Nodes save their doubts, and tell each other of scans and of the cluster's last writes. */
+  savedDoubts: 4,
 } as const satisfies Record<string, number>;
 
 /**

@@ -8,6 +8,7 @@
  */
 
 import { ALL_DATABASES } from '../base/databases.js';
+import { runTask } from '../base/task.js';
 import type { SendRequest } from '../pipeline/scan.js';
 import type { SharedState } from '../pipeline/sharedState.js';
 import { followingOf } from '../topology/topology.js';
@@ -93,7 +94,8 @@ interface StrongState {
 export interface ClusterOptions
   extends ReplicationFiles,
     Pick<ControllerSetupDeps, 'config' | 'runtime' | 'log' | 'view' | 'hardStateStore'>,
-    Pick<DataPlaneDeps, 'dataLog' | 'isEmpty' | 'beforeRelease' | 'createRemotes' | 'makeLink'> {
+    Pick<DataPlaneDeps, 'dataLog' | 'isEmpty' | 'beforeRelease' | 'createRemotes' | 'makeLink'>,
+    Pick<DataPlaneDeps, 'scanSignals'> {
   /** The main thread. */
   readonly thread: Pick<DataPlaneDeps, 'store' | 'lane' | 'pipeline'> & {
     readonly forwarder: Forwarder | undefined;
@@ -260,7 +262,8 @@ function createMasters(context: Context, { links, controller, data }: Base) {
     lease,
     catchUpGate,
     hasDelivered: (id, generation) => data.replicator.failover.hasDelivered(id, generation),
-    ownDataWait: () => failover.ownDataWait(),
+    ownDataWait: () =>
+      data.repairs.unlisted.isOverdue ? { waitsFor: 'comparison' } : failover.ownDataWait(),
   });
   const failover: Failover = new Failover({
     ...context,
@@ -333,6 +336,8 @@ function createServices(
 }
 
 const RESTORATION_POLL_MS = 50;
+/** A node that has handed its keys over stays this long as the witness of its last scans. */
+const LAST_SCANS_MS = 3_000;
 
 /** The steps of a shutdown. The parts in `control` stop with the socket. */
 function shutdownOf(
@@ -352,12 +357,13 @@ function shutdownOf(
           timers.after(RESTORATION_POLL_MS, attempt);
         else failover.stepDown(leftMs, done);
       };
-      attempt(timeoutMs);
+      runTask(data.repairs.unlisted.finish(timeoutMs / 2), () => attempt());
     },
-    leave: (done) => {
-      if (config.dataDir !== undefined || hasStateFolder?.()) gossip.leave(done);
-      else resign({ view, controller, timers }, () => gossip.leave(done));
-    },
+    leave: (done) =>
+      runTask(data.repairs.unlisted.finish(LAST_SCANS_MS), () => {
+        if (config.dataDir !== undefined || hasStateFolder?.()) gossip.leave(done);
+        else resign({ view, controller, timers }, () => gossip.leave(done));
+      }),
     stopData: () => {
       for (const part of [handover, links, data]) part.stop();
     },

@@ -24,10 +24,10 @@ import { type CallLocalFrame, localBatchSender, type SendBatch } from './repair/
 import { checkpointFile } from './repair/checkpointFile.js';
 import { clearBaselineFile } from './repair/clearBaselineFile.js';
 import type { ClusterClear, ClusterClearDeps } from './repair/clusterClear.js';
+import { Doubts, type DoubtsDeps, doubtFile } from './repair/doubt.js';
 import { ReadNotifier } from './repair/readNotifier.js';
 import { lastContactFile } from './repair/rejoin/lastContactFile.js';
 import { shutdownMarkerFile } from './repair/rejoin/shutdownMarker.js';
-import { UnlistedCopies } from './repair/unlistedCopies.js';
 import { ClockMonitor } from './replication/clockMonitor.js';
 import { ClusterClock } from './replication/clusterClock.js';
 import type { HintBuffer } from './replication/hints/hintBuffer.js';
@@ -60,6 +60,7 @@ export function replicationFilesOf(config: Config): ReplicationFiles {
     hints: { device: writeBehindDevice(encryptedDevice(new DataKeys(dataKeys))), folder: dataDir },
     clearBaseline: clearBaselineFile(systemDevice, dataDir),
     checkpointStore: checkpointFile(writeBehindDevice(systemDevice), dataDir),
+    doubtStore: doubtFile(writeBehindDevice(systemDevice), dataDir),
     lossTimes: lossTimesFile(failFastDevice(systemDevice), dataDir),
     lastContact: lastContactFile(writeBehindDevice(systemDevice), dataDir),
     stamps: stampFile(writeBehindDevice(systemDevice), dataDir),
@@ -71,6 +72,7 @@ export function replicationFilesOf(config: Config): ReplicationFiles {
 export interface ReplicationFiles
   extends Pick<ClusterClearDeps, 'clearBaseline'>,
     Pick<RepairSchedulerDeps, 'checkpointStore' | 'lastContact' | 'shutdownMarker'>,
+    Pick<DoubtsDeps, 'doubtStore'>,
     Pick<LostWritesDeps, 'lossTimes'>,
     Pick<DurableReplicationDeps, 'stamps'> {
   readonly hints?: HintLocation | undefined;
@@ -82,7 +84,7 @@ export interface DataPlaneDeps
       ReplicatorDeps,
       keyof NodeContext | 'store' | 'credentials' | 'makeLink' | 'limits' | 'beforeRelease'
     >,
-    Pick<RepairSchedulerDeps, 'links' | 'isEmpty' | 'failureTimeoutMs'>,
+    Pick<RepairSchedulerDeps, 'links' | 'isEmpty' | 'failureTimeoutMs' | 'scanSignals'>,
     Pick<
       DurableReplicationDeps,
       'rpc' | 'positions' | 'propose' | 'migrationRate' | 'topologyVersion' | 'hasUnsavedTopology'
@@ -106,6 +108,7 @@ export interface DataPlaneDeps
 export class DataPlane {
   readonly clusterClear: ClusterClear;
   readonly clocks: ClockMonitor;
+  readonly doubts: Doubts;
   readonly remotes: RemoteClusters | undefined;
   readonly repairs: RepairScheduler;
   /** Drops keys that this node no longer owns. */
@@ -116,7 +119,6 @@ export class DataPlane {
   durable: DurableReplication | undefined;
   readonly #deps: DataPlaneDeps & { readonly sendLocalBatch: SendBatch };
   readonly #clusterClock: ClusterClock;
-  readonly #unlistedCopies: UnlistedCopies;
   readonly #unsubscribe: () => void;
   #topologyWithoutDurable: Topology | undefined;
 
@@ -131,8 +133,10 @@ export class DataPlane {
       repairAll: () => this.repairs.scheduleAll(),
       onPoll: (offsetsMs) => this.#clusterClock.observe(offsetsMs),
     });
+    this.doubts = new Doubts(deps);
     this.remotes = deps.createRemotes?.({
       ...deps,
+      doubts: this.doubts,
       sendLocalBatch: localBatchSender(withRoutedMerges(view, deps.pipeline, deps.callLocalFrame)),
       clocks: this.clocks,
     });
@@ -142,7 +146,6 @@ export class DataPlane {
     const lostWrites = new LostWrites(deps);
     this.repairs = this.#createRepairs(hintStore.hints, lostWrites);
     const { client } = this.repairs;
-    this.#unlistedCopies = new UnlistedCopies({ ...deps, client, lostWrites });
     this.cleanup = new Cleanup({
       ...deps,
       client,
@@ -163,7 +166,7 @@ export class DataPlane {
       remotes: this.remotes,
       durable: () => this.durable,
       onTick: (nowMs) => this.notifier.tick(nowMs, notices, this.remotes?.clusters),
-      needsTicks: () => this.notifier.isBusy,
+      needsTicks: () => this.notifier.isBusy || this.repairs.unlisted.isOverdue,
       onHousekeeping: (nowMs) => this.#runHousekeeping(nowMs),
     });
     this.#unsubscribe = view.onTopology(() => this.#onTopology());
@@ -179,6 +182,7 @@ export class DataPlane {
         links.isBroken(view.self, id) ? undefined : this.replicator.connected(id),
       hints,
       lostWrites,
+      doubts: this.doubts,
       clearVersions: () => clusterClear.versions,
       hasLocalClears: () => clusterClear.hasLocalClears,
       isReadOnly: () => store.isRejectingWrites,
@@ -203,7 +207,6 @@ export class DataPlane {
     this.repairs.tick(nowMs);
     this.#deps.onHousekeeping();
     this.cleanup.tick(nowMs);
-    this.#unlistedCopies.tick(nowMs);
     this.remotes?.tick(nowMs);
   }
 
@@ -237,7 +240,6 @@ export class DataPlane {
     this.durable?.stop();
     this.repairs.stop();
     this.cleanup.stop();
-    this.#unlistedCopies.stop();
     this.clusterClear.stop();
     this.remotes?.stop();
     this.replicator.stop();

@@ -71,6 +71,7 @@ export function replicationFamilies({ data, links }: ClusterNode): Family[] {
   const { runs, equal, slots, keys, items, itemBytes, digestBytes } = data.repairs.stats;
   const { trees, examinedKeys, busyMs } = data.repairs.stats;
   const { dropped, handedOver, kept } = data.cleanup.stats;
+  const byCause = perItem('cause', data.doubts.stats, ({ cause }) => cause);
   const { sent, copied } = data.notifier.stats;
   const { waitingPartitions = 0, laggingOwners = 0 } = data.durable?.status() ?? {};
   return [
@@ -100,6 +101,8 @@ export function replicationFamilies({ data, links }: ClusterNode): Family[] {
       scalar('keys_total', 'Keys compared during repair', keys),
       scalar('items_total', 'Items and tombstones received by repair', items),
       scalar('item_bytes_total', 'Bytes of items received by repair', itemBytes),
+      byCause('doubt_walks_total', 'Completed walks over keys in doubt', (it) => it.walks),
+      byCause('doubt_dropped_total', 'Keys in doubt that were dropped', (it) => it.dropped),
       scalar('read_notices_total', 'Reads of which another owner was notified', sent),
       scalar(
         'read_copies_total',

@@ -550,6 +550,7 @@ class RunningNode implements Node {
         dataLog: this.#parts.dataLog,
         strong: this.#strong.groups,
         beforeRelease: this.#changeRecorder.record,
+        scanSignals: this.#parts.store.scanSignals,
         isEmpty,
         createRemotes,
       });

@@ -164,9 +164,10 @@ export function* walk(
   selection: Selection,
   output: WalkOutput,
   onPage: (page: WalkPage) => Task,
+  from = 0n,
 ): Task {
   if (selectsNothing(selection)) return;
-  let cursor = 0n;
+  let cursor = from;
   do {
     const page = yield* readWalkPage(send, selection, output, cursor);
     yield* onPage(page);

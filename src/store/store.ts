@@ -13,6 +13,7 @@ import {
   type QuotaUsage,
 } from '../base/databases.js';
 import { InputError, messageOf } from '../base/errors.js';
+import { Futex } from '../base/futex.js';
 import { systemRandom } from '../base/random.js';
 import { formatSize } from '../base/sizes.js';
 import { SLOTS, slotOf } from '../base/slot.js';
@@ -284,6 +285,13 @@ export class Store {
   /** Changes with each page of a client's scan. */
   get clientScans(): number {
     return sumOf(this.arenas, (arena) => Atomics.load(arena.headerWord('H_CLIENT_SCANS'), 0));
+  }
+
+  /** The core notifies these as `clientScans` grows. */
+  get scanSignals(): Futex[] {
+    return this.arenas.map(
+      (it) => new Futex(new Int32Array(it.handle.memory.buffer), it.constant('H_CLIENT_SCANS') / 4),
+    );
   }
 
   /** Whether any slot has an eviction watermark. */

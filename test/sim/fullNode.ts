@@ -129,7 +129,9 @@ export interface FullNodeDeps {
   /** Of the writes that it keeps for each peer. */
   readonly limits?: OutboxLimits | undefined;
   /** Without these, its hints end with its process. */
-  readonly files?: Pick<ClusterOptions, 'hints' | 'hintMemoryBytes' | 'lossTimes'> | undefined;
+  readonly files?:
+    | Pick<ClusterOptions, 'hints' | 'hintMemoryBytes' | 'lossTimes' | 'doubtStore'>
+    | undefined;
   /** Slows down its replication to an address, but not the requests that it forwards. */
   readonly replicationDelayMs?: (address: string) => number;
   /** Sees the requests and calls that the core has run. */

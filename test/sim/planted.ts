@@ -432,6 +432,14 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
     replace: 'true',
     description: 'a node keeps the keys whose newer writes were lost and evicted',
   },
+  'standby-makes-doubt': {
+    scenario: 'replaced',
+    from: 38,
+    file: 'src/cluster/remote/remoteCluster.js',
+    find: 'doubts.record.wroteUntilMs > Math.max(0, sinceMs)',
+    replace: 'true',
+    description: 'a small region that has taken no write empties the other after a crash',
+  },
   'watermark-lost-in-compaction': {
     scenario: 'replaced',
     file: 'src/persistence/wal/manifestEdit.js',

@@ -2,6 +2,7 @@
 import { storedKey } from '../../src/base/databases.js';
 import { ignore } from '../../src/base/ignore.js';
 import type { Logger } from '../../src/base/logger.js';
+import { doubtFile } from '../../src/cluster/repair/doubt.js';
 import { lossTimesFile } from '../../src/cluster/replication/lostWrites.js';
 import type { OutboxLimits } from '../../src/cluster/replication/outbox.js';
 import type { Config } from '../../src/config/config.js';
@@ -172,7 +173,8 @@ export class SimulatedQueueCluster implements QueueCluster {
     const { hintMemoryBytes } = this;
     if (hintMemoryBytes === undefined) return undefined;
     const lossTimes = lossTimesFile(device, DATA_DIR);
-    return { hints: { device, folder: DATA_DIR }, hintMemoryBytes, lossTimes };
+    const doubtStore = doubtFile(device, DATA_DIR);
+    return { hints: { device, folder: DATA_DIR }, hintMemoryBytes, lossTimes, doubtStore };
   }
 
   #noteTopology({ view }: FullNode): void {

@@ -1,6 +1,7 @@
 /**
  * The `replaced` scenario runs the check of `support/replaced/` on full caches with few hints. The
- * seed selects the regions and their sizes, the copies, the policy and the threads.
+ * seed selects the regions and their sizes, the copies, the policy and the threads. Every
+ * third seed has nodes of unequal size.
  */
 import { ignore } from '../../src/base/ignore.js';
 import { type Random, seededRandom } from '../../src/base/random.js';
@@ -8,16 +9,24 @@ import { KIB, MIB } from '../../src/base/sizes.js';
 import type { Flags } from '../../src/config/layers.js';
 import { limitsOf, routesToMaster } from '../../src/pipeline/sessions/limits.js';
 import { type Request, requestFrame } from '../../src/protocol/request.js';
-import type { StatusName } from '../../src/protocol/status.js';
-import { FLAG_VERSION, OP_CLEAR, OP_WATCH_TOPOLOGY } from '../../src/protocol/wire.js';
+import { STATUS, type StatusName } from '../../src/protocol/status.js';
+import {
+  FLAG_CURSOR,
+  FLAG_LIMIT,
+  FLAG_VERSION,
+  OP_CLEAR,
+  OP_SCAN,
+  OP_WATCH_TOPOLOGY,
+} from '../../src/protocol/wire.js';
 import type { Call, Consistency, Outcome } from '../e2e/conformance/adapter.js';
 import { outcomeOf, requestOf } from '../e2e/conformance/webSocketAdapter.js';
 import { decodeResponses } from '../e2e/support/rawSocket.js';
 import { pick } from '../support/queue/queueWorkload.js';
 import type { Command, Queue } from '../support/queue/transactions.js';
 import { ReplacedCheck } from '../support/replaced/check.js';
-import { type Deployment, MAX_VALUES } from '../support/replaced/deployment.js';
+import { MAX_VALUES } from '../support/replaced/deployment.js';
 import type { Fault } from '../support/replaced/history.js';
+import type { UnequalDeployment } from '../support/replaced/keptKeys.js';
 import type { RespValue } from '../support/respClient.js';
 import { simulatedConfig } from './config.js';
 import { SimulatedQueueCluster } from './queueCluster.js';
@@ -29,6 +38,9 @@ const CACHE: Queue = { database: 0, prefix: '', isDurable: false };
 /** The number of nodes in each region. */
 const SIZES = [[3], [3], [3], [3], [4], [1], [1, 1], [3, 1]] as const;
 const STORE_SIZE = { memoryBytes: 1.5 * MIB, segmentBytes: 32 * KIB };
+const LARGE_STORE_SIZE = { ...STORE_SIZE, memoryBytes: 3 * MIB };
+/** Half of these have two regions. */
+const UNEQUAL_SIZES = [[3], [3], [4], [1, 1], [3, 1], [3, 1]] as const;
 const LIMITS = { window: 256 * KIB, capacity: 512 * KIB };
 const HINT_BYTES = [100 * KIB, 16 * MIB];
 const CLUSTER_KEY = 'ab'.repeat(32);
@@ -47,6 +59,8 @@ interface Shape {
   readonly threads: number;
   readonly hintMemoryBytes: number;
   readonly flags?: Flags;
+  /** The first nodes of this region have half the memory of all others. */
+  readonly small?: { readonly region: number; readonly nodes: number };
 }
 
 const drawShape = (random: Random): Shape => ({
@@ -57,13 +71,19 @@ const drawShape = (random: Random): Shape => ({
   hintMemoryBytes: pick(random, HINT_BYTES),
 });
 
-export class SimulatedDeployment implements Deployment {
+function drawUnequalShape(random: Random): Shape {
+  const sizes = pick(random, UNEQUAL_SIZES);
+  const nodes = sizes.length > 1 ? Number.POSITIVE_INFINITY : 1 + random.below(2);
+  return { ...drawShape(random), sizes, small: { region: random.below(sizes.length), nodes } };
+}
+
+export class SimulatedDeployment implements UnequalDeployment {
   readonly world: World;
   readonly regions: string[][];
   readonly replicas: number;
   readonly lagMs: number;
   readonly failoverMs = 6_000;
-  readonly floodPages = 90;
+  readonly floodPages: number;
   readonly protocols = [PLAIN, ROUTING];
   readonly faults = ['stop', 'stop', 'kill', 'kill', 'freeze', 'cut', 'cut', 'wipe'] as const;
   readonly #network: TcpNetwork;
@@ -71,6 +91,7 @@ export class SimulatedDeployment implements Deployment {
   readonly #routesToMaster = routesToMaster(limitsOf(simulatedConfig({}), 0, OPEN_FILES));
   /** Ends the native requests that a node has not responded to. */
   readonly #open = new Map<() => void, string>();
+  readonly #small: Shape['small'];
   #readings = 0;
 
   constructor(seed: number, shape: Shape) {
@@ -81,11 +102,13 @@ export class SimulatedDeployment implements Deployment {
     Object.assign(world.network.conditions, { delayMs: 1, jitterMs: 2 });
     this.regions = sizes.map((length) => Array.from({ length }, () => world.addHost().id));
     this.replicas = replicas;
+    this.#small = shape.small;
+    this.floodPages = shape.small === undefined ? 90 : 200;
     this.#clusters = this.regions.map((members, n) => {
       const flags = { policy, replicas, ...this.#flagsOfRegion(n), ...shape.flags };
       const site = { network: this.#network, members };
       const cluster = new SimulatedQueueCluster(world, flags, threads, site);
-      return Object.assign(cluster, { limits: LIMITS, storeSize: STORE_SIZE, hintMemoryBytes });
+      return Object.assign(cluster, { limits: LIMITS, hintMemoryBytes });
     });
     this.lagMs = this.#first.lagMs;
     this.note(JSON.stringify(shape));
@@ -105,6 +128,27 @@ export class SimulatedDeployment implements Deployment {
 
   #clusterOf(id: string): SimulatedQueueCluster {
     return this.#clusters.find(({ members }) => members.includes(id)) as SimulatedQueueCluster;
+  }
+
+  isSmall(id: string): boolean {
+    const { region = 0, nodes = 0 } = this.#small ?? {};
+    return this.regions[region]?.slice(0, nodes).includes(id) === true;
+  }
+
+  masterOf(via: string, key: string): string | undefined {
+    return this.#clusterOf(via).node(via).view.masterOf(Buffer.from(key))?.id;
+  }
+
+  /** Whether the master has the key. A read would make the other owners send it their copies. */
+  isOnMaster(via: string, key: string): boolean {
+    const master = this.masterOf(via, key) ?? via;
+    return this.#clusterOf(master).node(master).peek(key, 0).status === STATUS.OK;
+  }
+
+  #start(id: string): Promise<void> {
+    const cluster = this.#clusterOf(id);
+    cluster.storeSize = this.#small && !this.isSmall(id) ? LARGE_STORE_SIZE : STORE_SIZE;
+    return cluster.start(id);
   }
 
   /** No two readings are equal, so that a request follows a response of the same instant. */
@@ -147,13 +191,22 @@ export class SimulatedDeployment implements Deployment {
 
   /** A routing client reads from the master of the latest topology, so only such nodes get one. */
   call(via: string, protocol: string, call: Call, level?: Consistency): Promise<Outcome> {
-    const master = this.#clusterOf(via).node(via).view.masterOf(Buffer.from(call.key));
-    const mayChoose = master?.id === via || call.kind !== 'get';
+    const mayChoose = this.masterOf(via, call.key) === via || call.kind !== 'get';
     return this.#send(via, mayChoose ? protocol : PLAIN, requestOf(call, 1, level));
   }
 
   async clear(via: string, protocol: string): Promise<StatusName> {
     return (await this.#send(via, protocol, { id: 1, opcode: OP_CLEAR })).status;
+  }
+
+  scan(id: string): Promise<Outcome> {
+    return this.#send(id, PLAIN, {
+      id: 1,
+      opcode: OP_SCAN,
+      flags: FLAG_CURSOR | FLAG_LIMIT,
+      cursor: 0n,
+      limit: 10,
+    });
   }
 
   command(via: string, command: Command): Promise<RespValue> {
@@ -176,13 +229,13 @@ export class SimulatedDeployment implements Deployment {
   async undo(fault: Fault, ids: readonly string[]): Promise<void> {
     if (fault === 'cut') this.#first.heal();
     else if (fault === 'freeze') for (const id of ids) this.#clusterOf(id).thaw(id);
-    else for (const id of ids) await this.#clusterOf(id).start(id);
+    else for (const id of ids) await this.#start(id);
   }
 
   async addNode(): Promise<void> {
     const { id } = this.world.addHost();
     this.regions[0]?.push(id);
-    await this.#first.start(id);
+    await this.#start(id);
   }
 
   compact(id: string): Promise<void> {
@@ -213,10 +266,14 @@ export class SimulatedDeployment implements Deployment {
 
 export async function runReplaced(seed: number): Promise<Report> {
   const random = seededRandom(seed ^ 0x2f0b4c47);
-  const deployment = new SimulatedDeployment(seed, drawShape(random));
+  const isUnequal = seed % 3 === 2;
+  const deployment = new SimulatedDeployment(
+    seed,
+    (isUnequal ? drawUnequalShape : drawShape)(random),
+  );
   const check = new ReplacedCheck(deployment, random);
   await deployment.undo('stop', deployment.regions.flat());
-  const violations = await check.run(ROUNDS);
+  const violations = await check.run(ROUNDS, isUnequal ? deployment : undefined);
   const acked = check.history.operations.filter(({ outcome }) => outcome !== 'unknown').length;
   return scriptedReport(deployment.world, { seed, acked, faultsFired: check.events, violations });
 }

@@ -93,6 +93,7 @@ export class TestReplica {
     const deps = {
       ...this.#deps,
       checkpoints: { of: () => undefined },
+      unlisted: { isOverdue: false, onNotice: () => false },
       forgetting: { report: () => NO_LOSSES },
       changeCount: () => this.rig.lane.changeCount(),
       onRepairRequested: ignore,

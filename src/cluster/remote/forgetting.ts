@@ -1,8 +1,9 @@
 /**
- * When in doubt, forget. A resync brings a member the writes of a lost gap (`gaps.ts`), but not
- * those that this node has evicted since, tombstones included. The member would keep the values
- * that they have replaced. So it withholds its older items from clients (`withholdRequest.ts`),
- * while this node walks its keys. A copy that is older than the last lost write is removed if
+ * The doubt about a remote member's copies (`repair/doubt.ts`). A resync brings it the writes of a
+ * lost gap (`gaps.ts`), but not those that this node has evicted since, tombstones included. The
+ * member would keep the values that they have replaced. So it withholds its older items from
+ * clients (`withholdRequest.ts`), while this node walks its keys. A copy that is older than the
+ * last lost write is removed if
  *
  *   - this node has a later version of the key, or
  *   - it has cleared the key's database during the gap, and so erased the lost writes, or
@@ -10,32 +11,29 @@
  *     before the gap, because a touch keeps the time of its value.
  *
  * That includes what the member has written during the outage: nothing tells whether this cluster
- * wrote the key too. A cache that is not full removes nothing, and durable databases are exempt.
- * A new owner of the key can do the same, because eviction watermarks move with the partitions.
+ * wrote the key too. A cluster that is not full, or has taken no write, removes nothing. Durable
+ * databases are exempt. A new owner of the key can do the same, because eviction watermarks move
+ * with the partitions.
  */
 import { clearVersionOf, databaseOf } from '../../base/databases.js';
-import { interrupt, type Task } from '../../base/task.js';
 import { firstVersionAt, versionTimeMs } from '../../base/versionTime.js';
-import { hasValue } from '../../pipeline/walk.js';
 import { viewOf } from '../../protocol/bytes.js';
-import { firstRequest } from '../../protocol/requestReader.js';
-import { FIRST_ERROR } from '../../protocol/status.js';
 import { ID_AT } from '../../protocol/wire.js';
 import type { Store } from '../../store/store.js';
 import {
-  execute,
+  executeAll,
   keyOf,
   OFFER,
   offersAtLeast,
-  requestsOf,
   type SendBatch,
   versionOf,
 } from '../repair/batches.js';
+import type { Doubt } from '../repair/doubt.js';
 import { purgeRequest, tombstoneRequest } from '../replication/replicaRequests.js';
 import { TOMBSTONE_GRACE_MS } from '../replication/replicatedWrite.js';
 import type { Gap } from './gaps.js';
 
-export interface Doubt extends Readonly<Gap> {
+export interface LostGap extends Readonly<Gap> {
   /** The mask of the databases that are durable on neither side. */
   readonly databases: number;
   /**
@@ -50,8 +48,7 @@ export interface Doubt extends Readonly<Gap> {
 export interface ForgettingDeps {
   readonly clock: { nowMs(): number };
   readonly store: Pick<Store, 'clearVersions'>;
-  readonly local: SendBatch;
-  readonly remote: SendBatch;
+  readonly sendLocalBatch: SendBatch;
 }
 
 /** Covers the time from a write to its queue, and the resolution of the lag. */
@@ -71,40 +68,32 @@ export function isClearIn(gap: Pick<Gap, 'sinceMs'>, version: bigint): boolean {
   return version > firstVersionOf(gap) && !isAfterSeparation;
 }
 
-/** Checks a page of a member's offers, and returns the number of copies that it has removed. */
-export function* forgetPage(deps: ForgettingDeps, doubt: Doubt, page: Uint8Array): Task<number> {
-  const { lostUntilMs, isShared } = doubt;
-  const { clearVersions } = deps.store;
-  const doubtful = requestsOf(page).filter(
-    (offer) => versionTimeMs(versionOf(offer)) <= lostUntilMs && hasValue(firstRequest(offer)),
-  );
+/** How the walk checks and removes a member's copies. */
+export function checksFor(
+  { clock, store, sendLocalBatch }: ForgettingDeps,
+  gap: LostGap,
+): Pick<Doubt, 'findUnconfirmed' | 'removalOf'> {
   // A clear is local to its cluster, so any other must not count as a later write.
-  const offers = offersAtLeast(doubtful, (offer) => {
-    const cleared = clearVersionOf(clearVersions, databaseOf(keyOf(offer)));
-    return isClearIn(doubt, cleared) ? 0n : cleared + 1n;
-  });
-  const verdicts = yield* executeAll(deps.local, offers);
-  const removals = doubtful
-    .filter((_, n) => verdicts[n] === OFFER.evicted || verdicts[n] === OFFER.newer)
-    .map((offer, id) => {
-      const key = keyOf(offer);
-      const version = versionOf(offer);
-      // A tombstone keeps the owners from handing the copy back to each other. But it also spreads
-      // to an owner that has missed nothing, and whose copy is valid.
-      const removal = isShared(key)
-        ? tombstoneRequest(key, version, deps.clock.nowMs())
-        : purgeRequest(key, version);
-      viewOf(removal).setUint32(ID_AT, id, true);
-      return removal;
-    });
-  yield* executeAll(deps.remote, Buffer.concat(removals));
-  return removals.length;
-}
-
-/** Is interrupted unless every request gets a response that is no error. */
-function* executeAll(send: SendBatch, frame: Uint8Array): Task<Uint8Array> {
-  const statuses = yield* execute(send, frame);
-  const verdicts: readonly number[] = Object.values(OFFER);
-  const isAnswer = (status: number): boolean => status < FIRST_ERROR || verdicts.includes(status);
-  return statuses.every(isAnswer) ? statuses : interrupt();
+  const lowestFor = (offer: Uint8Array): bigint => {
+    const cleared = clearVersionOf(store.clearVersions, databaseOf(keyOf(offer)));
+    return isClearIn(gap, cleared) ? 0n : cleared + 1n;
+  };
+  const removalOf = (offer: Uint8Array, id: number): Uint8Array => {
+    const key = keyOf(offer);
+    const version = versionOf(offer);
+    // A tombstone keeps the owners from handing the copy back to each other. But it also spreads
+    // to an owner that has missed nothing, and whose copy is valid.
+    const removal = gap.isShared(key)
+      ? tombstoneRequest(key, version, clock.nowMs())
+      : purgeRequest(key, version);
+    viewOf(removal).setUint32(ID_AT, id, true);
+    return removal;
+  };
+  return {
+    *findUnconfirmed(offers) {
+      const verdicts = yield* executeAll(sendLocalBatch, offersAtLeast(offers, lowestFor));
+      return offers.filter((_, n) => verdicts[n] === OFFER.evicted || verdicts[n] === OFFER.newer);
+    },
+    removalOf: (offers) => Buffer.concat(offers.map(removalOf)),
+  };
 }

@@ -68,6 +68,11 @@ export class Gaps {
     return this.#gaps.get(id);
   }
 
+  /** The start of the oldest gap; infinite without any. */
+  get sinceMs(): number {
+    return Math.min(...Array.from(this.#gaps.values(), ({ sinceMs }) => sinceMs));
+  }
+
   isLost(id: string): boolean {
     return (this.#gaps.get(id)?.lostUntilMs ?? 0) > 0;
   }

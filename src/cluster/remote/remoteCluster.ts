@@ -26,7 +26,7 @@ import {
   membersOf,
   type Topology,
 } from '../../topology/topology.js';
-import { highestCommonVersion } from '../../topology/versions.js';
+import { hasFeature, highestCommonVersion } from '../../topology/versions.js';
 import { ClusterView } from '../../topology/view.js';
 import { throttledWarning } from '../discovery/provider.js';
 import { isAmong, selectByOwners } from '../repair/keySelection.js';
@@ -38,7 +38,7 @@ import { dividedOutboxLimits } from '../replication/peerState.js';
 import type { ReplicationProgress } from '../shared/replicationProgress.js';
 import { Forwarder } from '../transport/forwarder.js';
 import { Backlog, type BacklogDeps } from './backlog.js';
-import { type Doubt, firstVersionOf, isClearIn } from './forgetting.js';
+import { firstVersionOf, isClearIn, type LostGap } from './forgetting.js';
 import { Gaps, type GapsDeps, UNKNOWN_MEMBERS } from './gaps.js';
 import { type Contact, RemoteContacts, type RemoteContactsDeps } from './remoteContacts.js';
 import { RemoteMember, type RemoteMemberDeps } from './remoteMember.js';
@@ -228,11 +228,19 @@ export class RemoteCluster {
     for (const member of this.#members.values()) if (member.hasBacklog) member.loseBacklog();
   }
 
-  #doubtAbout(id: string): Doubt | undefined {
+  /** Whether any node of this cluster may have taken a write that belongs in a gap. */
+  #hasWrittenIn({ sinceMs }: { readonly sinceMs: number }): boolean {
+    const { doubts, view } = this.#deps;
+    if (view.topology !== undefined && !hasFeature(view.topology, 'savedDoubts')) return true;
+    return doubts.record.wroteUntilMs > Math.max(0, sinceMs);
+  }
+
+  #doubtAbout(id: string): LostGap | undefined {
     const { store, clock } = this.#deps;
     const gap = this.#gaps.get(id);
     if (gap === undefined || gap.lostUntilMs === 0 || gap.forgotten === gap.revision)
       return undefined;
+    if (!this.#hasWrittenIn(gap)) return undefined;
     const mustWithhold =
       store.highestEvictedVersion >= firstVersionOf(gap) ||
       store.clearVersions.some((version) => isClearIn(gap, version));
@@ -359,6 +367,7 @@ export class RemoteCluster {
   put(feed: FeedReader, nowMs: number): void {
     if (!isInMask(this.#sent, databaseOf(feed.memory, feed.keyAt, feed.valueAt))) return;
     this.#distrustCopies(nowMs);
+    this.#deps.doubts.noteWrites(nowMs);
     if (this.#members.size === 0) {
       this.#behindSinceMs ??= this.#deps.clock.monotonicMs();
       this.#backlog.putUnrouted(feed, nowMs);
@@ -405,6 +414,8 @@ export class RemoteCluster {
     }
     this.#backlog.hintStore.flush();
     this.#gaps.flush();
+    // A node that starts during the outage dates its gaps from then, and must learn of the writes.
+    if (this.#hasWrittenIn(this.#gaps)) this.#deps.doubts.noteWrites(this.#deps.clock.nowMs());
     if (view.selfIndex < 0) return;
     this.#lastContact.tick(nowMs);
     // A node that has started during a separation learns from its peers when that began.

@@ -15,7 +15,8 @@ import { RemoteCluster, type RemoteClusterDeps, type RemoteReport } from './remo
 /** The dependencies that the replicator provides. */
 export interface ReplicationParts
   extends NodeContext,
-    Pick<RemoteClusterDeps, 'store' | 'clocks' | 'credentials' | 'sendLocalBatch' | 'hints'> {
+    Pick<RemoteClusterDeps, 'store' | 'clocks' | 'credentials' | 'sendLocalBatch' | 'hints'>,
+    Pick<RemoteClusterDeps, 'doubts'> {
   readonly makeLink?: LinkFactory;
 }
 

@@ -16,7 +16,7 @@ import type { Member } from '../../topology/topology.js';
 import { MemberStream, type MemberStreamDeps } from '../replication/memberStream.js';
 import type { OutboxLimits } from '../replication/outbox.js';
 import type { FeedRecord } from '../replication/replicatedWrite.js';
-import type { Doubt } from './forgetting.js';
+import type { LostGap } from './forgetting.js';
 import type { Gaps } from './gaps.js';
 import { resyncBitOf } from './resyncRequest.js';
 import type { TopologyWatch, TopologyWatchDeps } from './topologyWatch.js';
@@ -33,7 +33,7 @@ export interface RemoteMemberDeps
   /** Called when a backlog has been delivered, and when it is lost. */
   readonly onBacklogEnd: (id: string) => void;
   /** Undefined unless the member has yet to forget keys. */
-  readonly doubtAbout: (id: string) => Doubt | undefined;
+  readonly doubtAbout: (id: string) => LostGap | undefined;
   /** Called regularly for as long as it has. */
   readonly onDoubt: (id: string) => void;
   readonly onRejected: (status: number) => void;

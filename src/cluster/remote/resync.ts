@@ -18,12 +18,13 @@ import { attempt, interrupt, pause, runTask, type Task } from '../../base/task.j
 import type { TokenBucket } from '../../base/tokenBucket.js';
 import { versionTimeMs } from '../../base/versionTime.js';
 import type { SendRequest } from '../../pipeline/scan.js';
-import { ask, OFFERS, readWalkPage, type Selection, selectsNothing } from '../../pipeline/walk.js';
+import { ask, type Selection } from '../../pipeline/walk.js';
 import { STATUS } from '../../protocol/status.js';
 import { LEVEL_QUORUM } from '../../protocol/wire.js';
 import type { Store } from '../../store/store.js';
 import type { Member, Topology } from '../../topology/topology.js';
 import type { SendBatch, StoreLink } from '../repair/batches.js';
+import type { Doubts } from '../repair/doubt.js';
 import { isAmong, selectByOwners } from '../repair/keySelection.js';
 import { memberStore } from '../repair/repairClient.js';
 import { type TransferDeps, transfer } from '../repair/transfer.js';
@@ -31,7 +32,7 @@ import type { NodeContext } from '../replication/nodeContext.js';
 import { quorumPeekRequest, readReplica } from '../replication/replicaRequests.js';
 import type { ReplicationProgress } from '../shared/replicationProgress.js';
 import type { Forwarder } from '../transport/forwarder.js';
-import { type Doubt, forgetPage } from './forgetting.js';
+import { checksFor, type LostGap } from './forgetting.js';
 import type { RemoteContacts } from './remoteContacts.js';
 import { withholdRequest } from './withholdRequest.js';
 
@@ -40,6 +41,7 @@ export interface ResyncDeps extends Omit<NodeContext, 'progress'> {
   readonly name: string;
   readonly progress: Pick<ReplicationProgress, 'clocks'>;
   readonly store: Pick<Store, 'clearVersions' | 'isRejectingWrites' | 'hasEvicted'>;
+  readonly doubts: Pick<Doubts, 'resolve' | 'record' | 'noteWrites'>;
   readonly maxValueBytes: number;
   readonly sendLocalBatch: SendBatch;
   /** Has links of its own, so that a scan does not delay replicated writes. */
@@ -51,7 +53,7 @@ export interface ResyncDeps extends Omit<NodeContext, 'progress'> {
   /** Returns the remote member if its link is up. */
   readonly connected: (id: string) => Member | undefined;
   /** Undefined unless the member may lack writes that this node has evicted. */
-  readonly doubtAbout: (id: string) => Doubt | undefined;
+  readonly doubtAbout: (id: string) => LostGap | undefined;
   readonly onForgotten: (id: string, revision: number) => void;
 }
 
@@ -80,7 +82,7 @@ interface Source {
   syncedMs?: number;
   run?: string;
   pass?: Pass | undefined;
-  /** Where the walk for `forgetPage` was interrupted. */
+  /** Where the walk for `forgetting.ts` was interrupted. */
   walk?: { readonly revision: number; readonly cursor: bigint };
   isFailureLogged?: boolean;
 }
@@ -129,7 +131,7 @@ export class Resync {
   readonly #deps: ResyncDeps;
   #sources = new Map<string, Source>();
   #isRunning = false;
-  /** The members whose keys are being walked for `forgetPage`. */
+  /** The members whose keys are being walked for `forgetting.ts`. */
   readonly #forgetting = new Set<string>();
   #isStopped = false;
 
@@ -348,26 +350,24 @@ export class Resync {
     return complete;
   }
 
-  *#forget(member: Member, doubt: Doubt): Task {
-    const { name: remote, log, clock, timers, bandwidth, sendLocalBatch, store } = this.#deps;
-    const { send, sendBatch } = this.#storeOf(member);
-    const deps = { clock, store, local: sendLocalBatch, remote: sendBatch };
-    const selection = { ...this.#heldKeys(), databases: doubt.databases };
-    let keys = 0;
-    const { revision } = doubt;
+  *#forget(member: Member, gap: LostGap): Task {
+    const { name, timers, bandwidth, doubts } = this.#deps;
+    const { revision, databases } = gap;
     const source = this.#sources.get(member.id) ?? interrupt();
-    let cursor = source.walk?.revision === revision ? source.walk.cursor : 0n;
-    for (let isDone = selectsNothing(selection); !isDone; isDone = cursor === 0n) {
-      const page = yield* readWalkPage(send, selection, OFFERS, cursor);
-      if (this.#isStopped) interrupt();
-      keys += yield* forgetPage(deps, doubt, page.frame);
-      cursor = page.cursor;
-      source.walk = { revision, cursor };
-      yield* pause(timers, Math.max(PAGE_PAUSE_MS, Math.ceil(bandwidth.take(page.frame.length))));
-    }
-    const peer = member.id;
-    if (keys > 0)
-      log.warn({ remote, peer, keys }, 'removed keys from a remote cluster that has missed writes');
+    yield* doubts.resolve({
+      ...checksFor(this.#deps, gap),
+      cause: 'lost_backlog',
+      peer: `${name}/${member.id}`,
+      selection: { ...this.#heldKeys(), databases },
+      untilMs: gap.lostUntilMs,
+      holder: this.#storeOf(member),
+      cursor: source.walk?.revision === revision ? source.walk.cursor : 0n,
+      afterPage: ({ cursor, frame }) => {
+        if (this.#isStopped) interrupt();
+        source.walk = { revision, cursor };
+        return pause(timers, Math.max(PAGE_PAUSE_MS, Math.ceil(bandwidth.take(frame.length))));
+      },
+    });
   }
 
   stop(): void {

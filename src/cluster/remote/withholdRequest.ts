@@ -15,7 +15,7 @@ import { requestFrame } from '../../protocol/request.js';
 import { STATUS } from '../../protocol/status.js';
 import { FLAG_LIMIT, FLAG_VERSION, OP_WITHHOLD } from '../../protocol/wire.js';
 import type { Store } from '../../store/store.js';
-import type { Doubt } from './forgetting.js';
+import type { LostGap } from './forgetting.js';
 
 export interface WithholdDeps {
   readonly clock: Pick<Clock, 'nowMs'>;
@@ -26,7 +26,7 @@ export const WITHHOLD_INTERVAL_MS = 500;
 /** Leaves time for a request that waits behind replicated writes. */
 const WITHHOLD_MS = 3_000;
 
-export function withholdRequest(doubt?: Pick<Doubt, 'lostUntilMs' | 'databases'>): Uint8Array {
+export function withholdRequest(doubt?: Pick<LostGap, 'lostUntilMs' | 'databases'>): Uint8Array {
   const fields = doubt && {
     flags: FLAG_VERSION | FLAG_LIMIT,
     version: firstVersionAt(Math.floor(doubt.lostUntilMs)),

@@ -20,6 +20,7 @@ import { attempt, interrupt, runTask, type Task } from '../../base/task.js';
 import { selectsNothing } from '../../pipeline/walk.js';
 import { ownershipKey } from '../../topology/change.js';
 import type { Topology } from '../../topology/topology.js';
+import { hasFeature } from '../../topology/versions.js';
 import { RPC_TOPICS } from '../transport/rpc.js';
 import { Checkpoints, type CheckpointsDeps } from './checkpoints.js';
 import { CommitRepair } from './commitRepair.js';
@@ -35,17 +36,21 @@ import { handleRepairRequest, type RepairHandlerDeps } from './repairHandler.js'
 import { requestCodec, responseCodec } from './repairMessage.js';
 import type { RepairReport } from './repairSession.js';
 import { RepairStats } from './repairStats.js';
+import { UnlistedCopies, type UnlistedCopiesDeps } from './unlistedCopies.js';
 
 export interface RepairSchedulerDeps
   extends Runtime,
     Omit<CatchUpGateDeps, 'record'>,
     Omit<RepairClientDeps, 'stats'>,
     Omit<RepairOperationsDeps, 'client' | 'trees' | 'checkpoints' | 'stats' | 'forgetting'>,
-    Pick<ForgettingDeps, 'hints' | 'lostWrites'>,
     Pick<RepairHandlerDeps, 'changeCount' | 'clearVersions'>,
     Pick<CheckpointsDeps, 'checkpointStore' | 'walState' | 'hasKeptKeys'>,
     Omit<RecoveryGateDeps, 'repairAll' | 'record'>,
-    Pick<StaleReplicaCheckDeps, 'isEmpty' | 'lastContact'> {}
+    Pick<UnlistedCopiesDeps, 'scanSignals'>,
+    Pick<StaleReplicaCheckDeps, 'isEmpty' | 'lastContact'> {
+  readonly hints: ForgettingDeps['hints'] & UnlistedCopiesDeps['hints'];
+  readonly lostWrites: ForgettingDeps['lostWrites'] & UnlistedCopiesDeps['lostWrites'];
+}
 
 export interface LastRepair {
   readonly endedMs: number;
@@ -78,6 +83,8 @@ const DELAY_MS = 1_000;
 const RECOVERING_DELAY_MS = 100;
 /** Minimum delay after deferring future timestamps: a wrong clock tends to stay wrong. */
 const DEFERRED_MIN_DELAY_MS = 10_000;
+/** For this long after a scan, a peer that crashes may load an unlisted key from its log. */
+const AFTER_SCAN_MS = 600_000;
 
 /** Names the keys that a node holds and repairs. */
 function scopeOf({ cluster, target, previous = target }: Topology, durable: number): string {
@@ -93,6 +100,7 @@ export class RepairScheduler {
   readonly client: RepairClient;
   readonly operations: RepairOperations;
   readonly staleCheck: StaleReplicaCheck;
+  readonly unlisted: UnlistedCopies;
   readonly recoveryGate: RecoveryGate;
   readonly catchUpGate: CatchUpGate;
   readonly record = new RepairRecord();
@@ -127,7 +135,14 @@ export class RepairScheduler {
     this.client = client;
     this.#trees = trees;
     this.#checkpoints = checkpoints;
-    const forgetting = new Forgetting({ ...deps, client, record, earlierPeers: checkpoints.peers });
+    this.unlisted = new UnlistedCopies({ ...deps, client });
+    const forgetting = new Forgetting({
+      ...deps,
+      client,
+      record,
+      earlierPeers: checkpoints.peers,
+      quietSinceMs: () => this.#quietSinceMs,
+    });
     this.#forgetting = forgetting;
     const parts = { client, trees, checkpoints, stats, forgetting };
     this.operations = new RepairOperations({ ...deps, ...parts });
@@ -141,6 +156,13 @@ export class RepairScheduler {
     this.#onLivenessChange();
     view.onLiveness(() => this.#onLivenessChange());
     this.#serveRequests();
+  }
+
+  /** Infinite while peers may run a release that loses the record of its gaps in a crash. */
+  get #quietSinceMs(): number {
+    const { topology } = this.#deps.view;
+    if (topology === undefined || !hasFeature(topology, 'savedDoubts')) return NEVER;
+    return Math.max(this.#checkpoints.quietSinceMs, this.unlisted.lastScanMs + AFTER_SCAN_MS);
   }
 
   /**
@@ -171,6 +193,7 @@ export class RepairScheduler {
       ...this.#deps,
       trees: this.#trees,
       forgetting: this.#forgetting,
+      unlisted: this.unlisted,
       onRepairRequested: (peer) => this.schedule(peer),
       onPeriodicRepair: () => this.#joinPeriodicRepair(),
       // A node that started empty cannot vouch for deletions until it has recovered.
@@ -248,6 +271,7 @@ export class RepairScheduler {
   /** Starts the next repair that is due, unless one is running. */
   tick(nowMs: number): void {
     this.staleCheck.tick(nowMs);
+    this.unlisted.tick(nowMs);
     this.recoveryGate.tick(nowMs);
     this.catchUpGate.tick(nowMs);
     this.operations.progress.forgetEnded();
@@ -360,6 +384,7 @@ export class RepairScheduler {
   stop(): void {
     this.#stopped = true;
     this.staleCheck.stop();
+    this.unlisted.stop();
     this.operations.stop();
     this.#trees.clear();
   }

@@ -7,7 +7,7 @@ import type { SendRequest } from '../../pipeline/scan.js';
 import type { FrameCallback } from '../../pipeline/sessions/localClient.js';
 import { u16At, u32At, viewOf } from '../../protocol/bytes.js';
 import { ResponseReader } from '../../protocol/responseReader.js';
-import { STATUS } from '../../protocol/status.js';
+import { FIRST_ERROR, STATUS } from '../../protocol/status.js';
 import * as wire from '../../protocol/wire.js';
 import type { RequestBatch } from '../transport/pendingBatch.js';
 
@@ -186,14 +186,19 @@ export function purgeFrame(offers: readonly Uint8Array[]): Uint8Array {
   return frameFor(offers, wire.OP_PURGE, wire.FLAG_VERSION);
 }
 
-/**
- * Drops the offered versions as if they had been evicted, so that no repair brings them or older
- * ones back. Returns their number, and is interrupted if a request fails.
- */
-export function* evictAll(send: SendBatch, offers: readonly Uint8Array[]): Task<number> {
-  const frame = frameFor(offers, wire.OP_PURGE, wire.FLAG_VERSION | wire.FLAG_EVICT);
+/** Like `purgeFrame`, but no repair brings those versions or older ones back. */
+export function evictFrame(offers: readonly Uint8Array[]): Uint8Array {
+  return frameFor(offers, wire.OP_PURGE, wire.FLAG_VERSION | wire.FLAG_EVICT);
+}
+
+/** Like `execute`, but is interrupted unless every request gets a response that is no error. */
+export function* executeAll(send: SendBatch, frame: Uint8Array): Task<Uint8Array> {
   const statuses = yield* execute(send, frame);
-  // NOT_FOUND means that the key has been written or removed meanwhile.
-  if (statuses.some((it) => it !== STATUS.OK && it !== STATUS.NOT_FOUND)) interrupt();
-  return statuses.filter((it) => it === STATUS.OK).length;
+  return statuses.every((it) => it < FIRST_ERROR) ? statuses : interrupt();
+}
+
+/** Returns the offers that their receiver may have evicted. */
+export function* selectEvicted(send: SendBatch, offers: Uint8Array[]): Task<Uint8Array[]> {
+  const verdicts = yield* executeAll(send, offerFrame(offers));
+  return offers.filter((_, n) => verdicts[n] === OFFER.evicted);
 }

@@ -128,6 +128,13 @@ export class Checkpoints {
     return Math.floor(Math.max(this.#startMs, this.#completeUntilMs.get(id) ?? 0));
   }
 
+  /** The Unix time from which this node has had the same partitions, and the same items. */
+  get quietSinceMs(): number {
+    const { clock, changeCount } = this.#deps;
+    const { count, seenMs } = this.#lastChange;
+    return clock.nowMs() - (count === changeCount() ? clock.monotonicMs() - seenMs : 0);
+  }
+
   /** `epoch` and the Unix time `beganMs` are from before the peer took the checkpoint. */
   set(id: string, { run, checkpoint }: Checkpoint, epoch: number, beganMs: number): void {
     invariant(epoch <= this.#epoch, 'a checkpoint is from this epoch or an earlier one');
@@ -147,6 +154,7 @@ export class Checkpoints {
   setScope(scope: string, kept: readonly string[]): void {
     if (scope === this.#scope) return;
     this.#scope = scope;
+    this.#lastChange.count = -1;
     this.drop(kept);
   }
 

@@ -1,16 +1,17 @@
 /**
- * When in doubt, forget. Repair brings a node the writes that it has missed, but only those that a
- * peer still has. If the peer has evicted such a write, or its tombstone, nothing replaces the
- * node's older copy. So each repair from a peer ends with this check:
+ * The doubt after lost writes (`doubt.ts`). Repair brings a node the writes that it has missed, but
+ * only those that a peer still has. If the peer has evicted such a write, or its tombstone, nothing
+ * replaces the node's older copy. So each repair from a peer ends with this check:
  *
  *   the peer has evicted keys                                          (its eviction watermarks)
+ *   and its store has changed since the last repair
  *   and a write for this node may have been lost since the last repair (`lostWrites.ts`)
  *   ─▶ drop the older keys that the peer lacks, unless an owner that has missed nothing has them
  *
  * The age of the evicted versions proves nothing, because a touch keeps the time of its value. The
  * watermarks are all that is left of those writes, so they move with the partitions.
  *
- * Both conditions are rare together, and a cache that is not full meets neither. A dropped key
+ * The conditions are rare together, and a cache that is not full never meets them. A dropped key
  * leaves no tombstone, because it may be valid. Keys are dropped before the repair counts, and so
  * before a node that catches up becomes a master or passes its keys on.
  *
@@ -18,22 +19,13 @@
  * a node that has any remembers the gap, and checks the older keys again after each start.
  */
 import { all, interrupt, pause, type Task } from '../../base/task.js';
-import { versionTimeMs } from '../../base/versionTime.js';
-import { OFFERS, type Selection, selectsNothing, walk } from '../../pipeline/walk.js';
+import { type Selection, selectsNothing } from '../../pipeline/walk.js';
 import type { Store } from '../../store/store.js';
 import type { HintBuffer } from '../replication/hints/hintBuffer.js';
 import type { LostWrites } from '../replication/lostWrites.js';
 import type { NodeContext } from '../replication/nodeContext.js';
-import {
-  evictAll,
-  execute,
-  keyOf,
-  OFFER,
-  offerFrame,
-  requestsOf,
-  type SendBatch,
-  versionOf,
-} from './batches.js';
+import { executeAll, keyOf, OFFER, offerFrame, selectEvicted } from './batches.js';
+import type { Doubts } from './doubt.js';
 import { isAmong } from './keySelection.js';
 import type { RepairRecord } from './rejoin/repairRecord.js';
 import type { RepairClient } from './repairClient.js';
@@ -42,10 +34,12 @@ import type { RepairResult } from './repairMessage.js';
 export interface ForgettingDeps extends Omit<NodeContext, 'random'> {
   readonly client: Pick<RepairClient, 'isConnected' | 'request' | 'storeOf'>;
   readonly record: RepairRecord;
-  readonly sendLocalBatch: SendBatch;
+  readonly doubts: Doubts;
+  /** The Unix time from which this node's store has not changed. */
+  readonly quietSinceMs: () => number;
   readonly store: Pick<Store, 'highestEvictedVersion' | 'adoptWatermarks'>;
   readonly hints: Pick<HintBuffer, 'countFor' | 'needsRepair'>;
-  readonly lostWrites: Pick<LostWrites, 'untilMs' | 'peersSince' | 'note' | 'notedMs'>;
+  readonly lostWrites: Pick<LostWrites, 'untilMs' | 'peersSince' | 'notedMs'>;
   /** Whether the store had no keys at the start. */
   readonly isEmpty: boolean;
   /** The members that this node knew when it last ran. */
@@ -72,11 +66,13 @@ export class Forgetting {
   readonly #loggedGapMs: number;
 
   constructor(deps: ForgettingDeps) {
-    const { view, clock, progress } = deps;
+    const { view, clock, progress, doubts } = deps;
     const { unaskedMs } = deps.record;
     this.#deps = deps;
     this.#startMs = Math.floor(clock.nowMs());
-    this.#loggedGapMs = deps.lostWrites.notedMs(view.self);
+    // Earlier releases have saved that time as a loss for the node itself.
+    this.#loggedGapMs = Math.max(doubts.record.loggedUntilMs, deps.lostWrites.notedMs(view.self));
+    if (this.#loggedGapMs > 0) doubts.update({ loggedUntilMs: this.#loggedGapMs });
     // A master that was not demoted would otherwise serve those values before it has checked them.
     if (this.#loggedGapMs > 0 && deps.earlierPeers.length > 0) progress.replicaState.markResuming();
     for (const id of deps.earlierPeers) unaskedMs.set(id, this.#startMs);
@@ -94,14 +90,20 @@ export class Forgetting {
 
   /** This node's answer to a peer that has had all writes up to `sinceMs`. */
   report(peer: string, sinceMs: number): Losses {
-    const { store, hints, lostWrites, isEmpty, clock, view } = this.#deps;
+    const { store, hints, lostWrites, isEmpty, clock, view, doubts, quietSinceMs } = this.#deps;
+    const nowMs = Math.ceil(clock.nowMs());
+    const unreported = view.peerIds.filter((id) => hints.needsRepair(id));
+    const lostUntilMs = unreported.includes(peer) ? nowMs : lostWrites.untilMs(peer);
     // A node that started empty knows nothing of earlier writes, so what it lacks proves nothing.
     const fromMs = isEmpty ? Math.max(sinceMs, this.#startMs) : sinceMs;
-    const unreported = view.peerIds.filter((id) => hints.needsRepair(id));
+    // Nor does it if this node has evicted nothing that the peer can have missed.
+    const isQuiet = Math.max(quietSinceMs(), lostUntilMs) < sinceMs;
+    const { scans, loggedUntilMs } = doubts.record;
+    const inDoubt = scans.length > 0 || loggedUntilMs > sinceMs ? [view.self] : [];
     return {
-      evictedFromMs: store.highestEvictedVersion > 0n ? fromMs : undefined,
-      lostUntilMs: unreported.includes(peer) ? Math.ceil(clock.nowMs()) : lostWrites.untilMs(peer),
-      lostFor: [...new Set([...unreported, ...lostWrites.peersSince(sinceMs)])],
+      evictedFromMs: store.highestEvictedVersion === 0n ? undefined : isQuiet ? nowMs : fromMs,
+      lostUntilMs,
+      lostFor: [...new Set([...unreported, ...inDoubt, ...lostWrites.peersSince(sinceMs)])],
       hasHints: hints.countFor(peer) > 0,
     };
   }
@@ -111,7 +113,7 @@ export class Forgetting {
    * keys up to `sinceMs`. Is interrupted if a node that it needs does not answer.
    */
   *afterRepair(peer: string, selection: Selection, sinceMs: number): Task {
-    const { view, log, progress, store, lostWrites } = this.#deps;
+    const { view, clock, progress, store, doubts } = this.#deps;
     const { topology } = view;
     if (topology === undefined || selectsNothing(selection)) return;
     const { evictedFromMs } = (yield* this.#ask(peer, sinceMs)) ?? interrupt();
@@ -121,14 +123,12 @@ export class Forgetting {
     const loggedMs = progress.replicaState.awaitsFirstRepair ? this.#loggedGapMs : 0;
     const gap = { ...found, untilMs: Math.max(isNew ? found.untilMs : 0, loggedMs) };
     if (gap.untilMs === 0) return;
-    let dropped = 0;
-    const dropFrom = (frame: Uint8Array) => this.#dropUnconfirmed(peer, frame, gap);
-    yield* walk(this.#deps.sendLocal, selection, OFFERS, function* ({ frame }) {
-      dropped += yield* dropFrom(frame);
-    });
+    const findUnconfirmed = (offers: Uint8Array[]) => this.#findUnconfirmed(peer, offers, gap);
+    const { untilMs } = gap;
+    yield* doubts.resolve({ cause: 'lost_writes', peer, selection, untilMs, findUnconfirmed });
     if (view.topology?.epoch !== topology.epoch) interrupt();
-    if (isNew && store.highestEvictedVersion > 0n) lostWrites.note(view.self);
-    if (dropped > 0) log.info({ peer, dropped }, 'dropped keys whose newer writes may be lost');
+    if (isNew && store.highestEvictedVersion > 0n)
+      doubts.update({ loggedUntilMs: Math.ceil(clock.nowMs()) });
   }
 
   /** Call it after a stream from a previous owner, which has brought no key that it has evicted. */
@@ -172,12 +172,9 @@ export class Forgetting {
     return { fromMs, untilMs, sharedWith: answers.flatMap((it) => it?.lostFor ?? []) };
   }
 
-  /** Checks a page of this node's keys, given as offers. Returns the number that it has dropped. */
-  *#dropUnconfirmed(peer: string, page: Uint8Array, gap: Gap): Task<number> {
-    const { view, progress, client, sendLocalBatch } = this.#deps;
-    const older = requestsOf(page).filter((it) => versionTimeMs(versionOf(it)) <= gap.untilMs);
-    const verdicts = yield* this.#offer(peer, offerFrame(older));
-    const doubtful = new Set(older.filter((_, n) => verdicts[n] === OFFER.evicted));
+  *#findUnconfirmed(peer: string, offers: Uint8Array[], gap: Gap): Task<Uint8Array[]> {
+    const { view, progress, client } = this.#deps;
+    const doubtful = new Set(yield* selectEvicted(client.storeOf(peer).sendBatch, offers));
     const isWitness = (id: string): boolean =>
       id !== peer &&
       client.isConnected(id) &&
@@ -185,15 +182,9 @@ export class Forgetting {
       !gap.sharedWith.includes(id);
     for (const id of view.inSyncPeerIds.filter(isWitness)) {
       const held = [...doubtful].filter((it) => isAmong(view.groupsOf(keyOf(it))[0], id));
-      const statuses = yield* this.#offer(id, offerFrame(held));
+      const statuses = yield* executeAll(client.storeOf(id).sendBatch, offerFrame(held));
       for (const [n, it] of held.entries()) if (statuses[n] === OFFER.equal) doubtful.delete(it);
     }
-    return yield* evictAll(sendLocalBatch, [...doubtful]);
-  }
-
-  *#offer(id: string, frame: Uint8Array): Task<Uint8Array> {
-    const statuses = yield* execute(this.#deps.client.storeOf(id).sendBatch, frame);
-    const verdicts: readonly number[] = Object.values(OFFER);
-    return statuses.every((it) => verdicts.includes(it)) ? statuses : interrupt();
+    return [...doubtful];
   }
 }

@@ -3,12 +3,12 @@
 import { databaseOf } from '../../base/databases.js';
 import { attempt, interrupt, type Task } from '../../base/task.js';
 import type { Selection } from '../../pipeline/walk.js';
-import { OFFERS, walk } from '../../pipeline/walk.js';
 import { CHECKPOINT_UNIT_MS, type Store } from '../../store/store.js';
 import type { NodeContext } from '../replication/nodeContext.js';
 import type { SendBatch } from './batches.js';
-import { execute, OFFER, purgeFrame, selectByStatus } from './batches.js';
+import { purgeFrame, selectEvicted } from './batches.js';
 import type { Checkpoints } from './checkpoints.js';
+import type { Doubts } from './doubt.js';
 import type { Forgetting } from './forgetting.js';
 import type { HashTreeCache } from './hashTreeCache.js';
 import { isAmong, type PartitionFilter, selectByOwners, selectPartitions } from './keySelection.js';
@@ -33,6 +33,7 @@ export interface RepairOperationsDeps extends Omit<NodeContext, 'random'> {
   readonly trees: HashTreeCache;
   readonly checkpoints: Checkpoints;
   readonly forgetting: Forgetting;
+  readonly doubts: Doubts;
   readonly stats: RepairStats;
 }
 
@@ -134,11 +135,6 @@ export class RepairOperations {
     return report;
   }
 
-  #storesFor(peer: string): Pick<RepairSessionDeps, 'source' | 'target'> {
-    const { client, sendLocal: send, sendLocalBatch: sendBatch } = this.#deps;
-    return { source: client.storeOf(peer), target: { send, sendBatch } };
-  }
-
   #runSession({ maxSkewMs, waitsForRoom, ...options }: SessionOptions): Task<RepairReport> {
     const { client, progress, hasLocalClears } = this.#deps;
     const { peer } = options;
@@ -156,7 +152,8 @@ export class RepairOperations {
       waitsForRoom,
       maxValueBytes: this.#deps.store.geometry.maxStoredBytes,
     };
-    const deps = { ...this.#deps, ...this.#storesFor(peer), ...limits };
+    const target = { send: this.#deps.sendLocal, sendBatch: this.#deps.sendLocalBatch };
+    const deps = { ...this.#deps, source: client.storeOf(peer), target, ...limits };
     const arenas = deps.store.arenas.length;
     return new RepairSession(deps, { ...options, shouldContinue, arenas }).run();
   }
@@ -195,11 +192,15 @@ export class RepairOperations {
    * between, and a stream cannot bring those that the source has evicted since.
    */
   #dropEvictedLeftovers(peer: string, selection: Selection, shouldContinue: () => boolean): Task {
-    const { source, target } = this.#storesFor(peer);
-    return walk(target.send, selection, OFFERS, function* ({ frame }) {
-      if (!shouldContinue()) interrupt();
-      const evicted = yield* selectByStatus(source.sendBatch, frame, (it) => it === OFFER.evicted);
-      yield* execute(target.sendBatch, purgeFrame(evicted));
+    const { client, doubts } = this.#deps;
+    return doubts.resolve({
+      cause: 'migration',
+      peer,
+      selection,
+      untilMs: Number.POSITIVE_INFINITY,
+      findUnconfirmed: (offers) =>
+        shouldContinue() ? selectEvicted(client.storeOf(peer).sendBatch, offers) : interrupt(),
+      removalOf: purgeFrame,
     });
   }
 

@@ -5,6 +5,7 @@ import type { NodeContext } from '../replication/nodeContext.js';
 import type { Forgetting } from './forgetting.js';
 import type { HashTreeCache } from './hashTreeCache.js';
 import type { RepairKind, RepairRequest, RepairResponse } from './repairMessage.js';
+import type { UnlistedCopies } from './unlistedCopies.js';
 
 export interface RepairHandlerDeps extends Pick<NodeContext, 'clock' | 'view' | 'progress'> {
   readonly store: Pick<Store, 'stats' | 'takeCheckpoint' | 'hasEvictedEarly' | 'watermarks'>;
@@ -16,6 +17,7 @@ export interface RepairHandlerDeps extends Pick<NodeContext, 'clock' | 'view' | 
   /** The Unix time in milliseconds up to which this node knows of all deletions. */
   readonly deletionHorizonMs: () => number;
   readonly forgetting: Pick<Forgetting, 'report'>;
+  readonly unlisted: Pick<UnlistedCopies, 'onNotice' | 'isOverdue'>;
   /** The latest clears that this node knows. */
   readonly clearVersions: () => ClearVersions;
   /** A number that changes when the store gains or loses an item, or is cleared. */
@@ -30,6 +32,7 @@ export function handleRepairRequest(
   if (request.kind === 'deletionHorizon') return Math.floor(deps.deletionHorizonMs());
   if (request.kind === 'clearVersion') return deps.clearVersions();
   if (request.kind === 'losses') return deps.forgetting.report(from, request.sinceMs);
+  if (request.kind === 'doubt') return deps.unlisted.onNotice(from, request);
   if (request.kind === 'watermarks')
     return deps.store.hasEvictedEarly(deps.clock.nowMs()) ? deps.store.watermarks : [];
   if (request.kind === 'repair') {
@@ -39,7 +42,7 @@ export function handleRepairRequest(
   const { cluster, version } = deps.view.topology ?? {};
   const { replicaState, runId } = deps.progress;
   if (request.cluster !== cluster || request.topologyVersion !== version) return 'rejected';
-  if (replicaState.isGraceExceeded) return 'rejected';
+  if (replicaState.isGraceExceeded || deps.unlisted.isOverdue) return 'rejected';
   if (request.kind === 'keyCount') return Math.max(0, deps.store.stats().items);
   if (request.kind === 'status') {
     return {

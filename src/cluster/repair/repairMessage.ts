@@ -30,6 +30,19 @@ const topology = { cluster: field.hex64, topologyVersion: field.count };
 const tree = { ...topology, cutoffMs: field.count, isPeriodic: field.flag };
 const groupCount = field.checked(field.u8, (count) => count <= GROUPS_PER_REQUEST);
 
+/** The keys that a master has listed in a client's scan (`unlistedCopies.ts`). */
+export const scanDoubtCodec = field.struct({
+  witness: field.text(),
+  run: field.hex64,
+  topologyVersion: field.count,
+  untilMs: field.count,
+  unsharded: field.u16,
+  ranges: field.list(field.u16, field.block(0xffff)),
+  mask: field.optional(field.block(SLOTS / 8)),
+});
+export type ScanDoubt = field.ValueOf<typeof scanDoubtCodec>;
+export type DoubtNotice = field.ValueOf<typeof REQUESTS.doubt>;
+
 /** The position in this table is the kind on the wire. */
 const REQUESTS = {
   /** `run` is the sender's. No supported release reads it. */
@@ -51,6 +64,13 @@ const REQUESTS = {
   /** The sender has had all writes up to that Unix time. */
   losses: field.struct({ sinceMs: field.count }),
   watermarks: field.struct({}),
+  /** See `DoubtRecord`. A node of cluster version 3 does not respond. */
+  doubt: field.struct({
+    scan: field.optional(scanDoubtCodec),
+    /** Whether the sender is about to stop. */
+    isUrgent: field.flag,
+    wroteUntilMs: field.count,
+  }),
 };
 
 const RESULTS = {
@@ -86,6 +106,8 @@ const RESULTS = {
   }),
   /** `Store.watermarks`; empty unless the receiver has evicted keys for lack of room. */
   watermarks: field.list(field.u8, version),
+  /** Whether the receiver has yet to check keys of the sender's scans. */
+  doubt: field.flag,
 };
 
 export const KINDS = Object.keys(REQUESTS);

@@ -1,120 +1,228 @@
 /**
- * Removes the copies that a client's scan could not list. Applications clear a prefix by deleting
+ * Drops the copies that a client's scan could not list. Applications clear a prefix by deleting
  * what a scan lists, and a scan takes each key from its first owner. Each owner evicts on its own,
  * so the others may still have such a key, and would serve it after a failover.
  *
- * After a scan, a node that has evicted keys therefore walks its peers' copies of its share, and
- * evicts those that it lacks. For a peer that it cannot reach, it records a lost write instead, so
- * that the peer forgets them when it returns (`forgetting.ts`).
+ *   a master that has evicted keys is scanned ─▶ its peers save a doubt about its share
+ *   ─▶ each drops the copies that the master lacks, or all of them if the master has failed
+ *
+ * A doubt is *overdue* once the topology has changed, or its witness has gone. The node then takes
+ * over no keys, and is no source of a repair, until the walk has ended. For a peer that it cannot
+ * tell, the master records a lost write instead (`forgetting.ts`).
+ *
+ * The same message spreads the time of the cluster's last writes, which is part of the record.
  */
-import { attempt, interrupt, runTask, type Task } from '../../base/task.js';
-import { hasValue, OFFERS, walk } from '../../pipeline/walk.js';
-import { firstRequest } from '../../protocol/requestReader.js';
+import { isDeepStrictEqual } from 'node:util';
+import type { Futex } from '../../base/futex.js';
+import { all, attempt, interrupt, pause, runTask, type Task } from '../../base/task.js';
+import { versionTimeMs } from '../../base/versionTime.js';
 import type { Store } from '../../store/store.js';
-import { incompleteReason } from '../replication/completeness.js';
+import type { HintBuffer } from '../replication/hints/hintBuffer.js';
 import type { LostWrites } from '../replication/lostWrites.js';
 import type { NodeContext } from '../replication/nodeContext.js';
-import { evictAll, OFFER, type SendBatch, selectByStatus } from './batches.js';
-import { isAmong, selectByOwners } from './keySelection.js';
+import { selectEvicted } from './batches.js';
+import type { Doubts } from './doubt.js';
+import { selectAll, selectByOwners } from './keySelection.js';
 import type { RepairClient } from './repairClient.js';
+import type { DoubtNotice, ScanDoubt } from './repairMessage.js';
 
-export interface UnlistedCopiesDeps extends Pick<NodeContext, 'view' | 'progress' | 'clock'> {
-  readonly store: Pick<Store, 'clientScans' | 'hasEvictedEarly'>;
-  readonly client: Pick<RepairClient, 'isConnected' | 'storeOf'>;
+export interface UnlistedCopiesDeps
+  extends Pick<NodeContext, 'view' | 'progress' | 'clock' | 'timers'> {
+  readonly store: Pick<Store, 'clientScans' | 'hasEvictedEarly' | 'highestVersion'>;
+  readonly client: Pick<RepairClient, 'isConnected' | 'storeOf' | 'request' | 'topology'>;
+  readonly doubts: Doubts;
+  readonly hints: Pick<HintBuffer, 'markNeedsRepair'>;
   readonly lostWrites: Pick<LostWrites, 'note'>;
-  readonly sendLocalBatch: SendBatch;
+  /** `Store.scanSignals`. Without them, the peers learn of a scan only at the next tick. */
+  readonly scanSignals?: readonly Futex[] | undefined;
 }
 
+/** One doubt stands for the scans of this time, and its walk waits for them. */
+const SCAN_MS = 1_000;
 /** While scans go on, the pause between two rounds of walks is this many times their duration. */
 const PAUSE_FACTOR = 20;
+/** For this long after a start, a witness without a link may yet get one. */
+const CONNECT_MS = 3_000;
+const POLL_MS = 20;
 
 export class UnlistedCopies {
+  /** The Unix time of the last scan of a full node that this node knows of. */
+  lastScanMs = 0;
   readonly #deps: UnlistedCopiesDeps;
+  readonly #startMs: number;
   #scans: number;
-  /** The peers that have not been walked since the last scan. */
-  readonly #waiting = new Set<string>();
-  #walking: string | undefined;
-  /** The peers in whose place this node may have listed keys, in the scans that are waiting. */
-  readonly #replaced = new Set<string>();
-  /** Those of the last tick. A peer may have returned between a scan and the next tick. */
+  #announced = { untilMs: 0, topologyVersion: 0 };
+  /** The peers in whose place this node lists keys. One may return between a scan and its tick. */
   #lastReplaced: readonly string[] = [];
-  /** The monotonic time of the next round; infinite during one. */
+  /** By peer, the run and the `wroteUntilMs` that it has been told. */
+  readonly #told = new Map<string, string>();
+  /** The monotonic time of the next round of walks. */
   #dueMs = 0;
+  #isWalking = false;
+  /** Set while this node or a witness waits for the walks in order to stop. */
+  #isUrgent = false;
+  #isStopped = false;
 
   constructor(deps: UnlistedCopiesDeps) {
     this.#deps = deps;
+    this.#startMs = deps.clock.monotonicMs();
     this.#scans = deps.store.clientScans;
+    for (const signal of deps.scanSignals ?? []) this.#watch(signal);
   }
 
-  tick(nowMs: number): void {
-    const { view, progress, client, clock } = this.#deps;
-    if (this.#waiting.size === 0 && this.#walking === undefined) this.#replaced.clear();
-    this.#noteScans();
-    const away = [...this.#waiting].filter((id) => !client.isConnected(id));
-    // The other peers still have the copies too, so they must not confirm them to one that returns.
-    if (away.length > 0) this.#noteLosses();
-    for (const id of away) this.#waiting.delete(id);
-    if (this.#waiting.size === 0 || nowMs < this.#dueMs) return;
-    // Such a node lacks keys for other reasons than eviction.
-    if (incompleteReason(progress, view) !== undefined) return;
-    this.#dueMs = Number.POSITIVE_INFINITY;
-    runTask(this.#walkAll(), () => {
-      const endMs = clock.monotonicMs();
-      this.#dueMs = endMs + PAUSE_FACTOR * (endMs - nowMs);
+  #watch(signal: Futex): void {
+    signal.waitAsync(signal.value, () => {
+      if (this.#isStopped) return;
+      this.#watch(signal);
+      this.#announceScans();
     });
   }
 
-  #noteScans(): void {
-    const { store, view, client, clock } = this.#deps;
-    const { clientScans } = store;
+  #runOf(id: string): string | undefined {
+    const { peers } = this.#deps.progress;
+    const row = peers.rowOf(id);
+    return row === undefined ? undefined : peers.runIdOf(row);
+  }
+
+  /** A master that has restarted may have got an unlisted key back, from its log or from a peer. */
+  #hasWitness({ witness, run }: ScanDoubt): boolean {
+    const { view, client } = this.#deps;
+    return view.isAlive(witness) && client.isConnected(witness) && this.#runOf(witness) === run;
+  }
+
+  /** A node with a failed disk can drop nothing, and the others must not wait for it. */
+  get isOverdue(): boolean {
+    const { doubts, view, progress } = this.#deps;
+    if (progress.replicaState.isReadOnly) return false;
+    return doubts.record.scans.some(
+      (it) => it.topologyVersion !== view.topology?.version || !this.#hasWitness(it),
+    );
+  }
+
+  tick(nowMs: number): void {
+    const { view, clock, doubts } = this.#deps;
+    this.#announceScans();
+    this.#announceWrites();
+    if (this.#isWalking || doubts.record.scans.length === 0) return;
+    // A migration may yet bring unlisted copies from another owner.
+    const isDue = nowMs >= this.#dueMs && view.topology?.previous === undefined;
+    if (!isDue && !this.#isUrgent && !this.isOverdue) return;
+    this.#isWalking = true;
+    this.#isUrgent = false;
+    runTask(all(doubts.record.scans.map((it) => attempt(this.#resolve(it)))), () => {
+      const endMs = clock.monotonicMs();
+      this.#isWalking = false;
+      this.#dueMs = endMs + Math.max(SCAN_MS, PAUSE_FACTOR * (endMs - nowMs));
+    });
+  }
+
+  #announceScans(): void {
+    const { store, view, client, clock, progress } = this.#deps;
     const earlier = this.#lastReplaced;
     const isListing = (id: string): boolean =>
       client.isConnected(id) && view.isAlive(id) && view.isInSync(id);
     this.#lastReplaced = view.peerIds.filter((id) => !isListing(id));
+    const { clientScans } = store;
     if (clientScans === this.#scans) return;
     this.#scans = clientScans;
+    const nowMs = Math.ceil(Math.max(clock.nowMs(), versionTimeMs(store.highestVersion)));
+    const { topologyVersion } = client.topology;
+    const last = this.#announced;
+    if (nowMs < last.untilMs && topologyVersion === last.topologyVersion) return;
     if (!store.hasEvictedEarly(clock.nowMs())) return;
-    for (const id of view.peerIds) this.#waiting.add(id);
-    for (const id of [...earlier, ...this.#lastReplaced]) this.#replaced.add(id);
+    this.lastScanMs = nowMs;
+    this.#announced = { untilMs: nowMs + SCAN_MS, topologyVersion };
+    const replaced = [...earlier, ...this.#lastReplaced];
+    const { mask } = selectByOwners(
+      view,
+      ([holders = []]) => holders.find(({ id }) => !replaced.includes(id))?.id === view.self,
+    );
+    const { ranges, unsharded } = selectAll(view);
+    const witness = { witness: view.self, run: progress.runId };
+    const scan = { ...this.#announced, ...witness, mask, ranges, unsharded };
+    for (const id of view.peerIds) runTask(this.#announce(id, scan));
   }
 
-  /** Records a lost write for each peer that has yet to be walked to the end. */
-  #noteLosses(): void {
-    const ids = this.#walking === undefined ? this.#waiting : [...this.#waiting, this.#walking];
-    for (const id of ids) this.#deps.lostWrites.note(id);
+  /** A datagram may be lost, so each is sent twice before the peer has to repair instead. */
+  *#announce(id: string, scan: ScanDoubt): Task {
+    const { client, hints, lostWrites } = this.#deps;
+    if (((yield* this.#tell(id, scan)) ?? (yield* this.#tell(id, scan))) !== undefined) return;
+    if (client.isConnected(id)) hints.markNeedsRepair(id);
+    else lostWrites.note(id);
   }
 
-  *#walkAll(): Task {
-    for (const id of [...this.#waiting]) {
-      if (!this.#waiting.delete(id)) continue;
-      this.#walking = id;
-      if (!(yield* attempt(this.#walk(id)))) this.#waiting.add(id);
+  #announceWrites(): void {
+    const { view, client, doubts } = this.#deps;
+    const { wroteUntilMs } = doubts.record;
+    for (const id of wroteUntilMs === 0 ? [] : view.peerIds) {
+      const news = `${this.#runOf(id)} ${wroteUntilMs}`;
+      if (this.#told.get(id) === news || !client.isConnected(id)) continue;
+      this.#told.set(id, news);
+      runTask(this.#tell(id), (answer) => answer ?? this.#told.delete(id));
     }
-    this.#walking = undefined;
   }
 
-  *#walk(id: string): Task {
-    const { view, client, sendLocalBatch } = this.#deps;
-    const { topology } = view;
-    const selection = selectByOwners(view, ([holders = []]) => {
-      const first = holders.find((it) => !this.#replaced.has(it.id));
-      return first?.id === view.self && isAmong(holders, id);
-    });
-    const { send, sendBatch } = client.storeOf(id);
-    const isStopped = (): boolean => this.#walking !== id || view.topology !== topology;
-    yield* walk(send, selection, OFFERS, function* ({ frame }) {
-      const lacked = yield* selectByStatus(sendLocalBatch, frame, (it) => it === OFFER.evicted);
-      if (isStopped()) interrupt();
-      const values = lacked.filter((offer) => hasValue(firstRequest(offer)));
-      yield* evictAll(sendBatch, values);
-    });
+  /** Returns whether the peer has doubts about this node's scans, or undefined after a failure. */
+  *#tell(id: string, scan?: ScanDoubt, isUrgent = false): Task<boolean | undefined> {
+    const { client, doubts } = this.#deps;
+    if (!client.isConnected(id)) return undefined;
+    const notice = { scan, isUrgent, wroteUntilMs: doubts.record.wroteUntilMs };
+    const answer = yield* client.request<'doubt'>(id, { kind: 'doubt', ...notice });
+    return typeof answer === 'boolean' ? answer : undefined;
   }
 
-  /** Leaves the remaining work to the peers. */
+  /** The other end of `#tell`. */
+  onNotice(from: string, { scan, isUrgent, wroteUntilMs }: DoubtNotice): boolean {
+    const { doubts, clock, progress } = this.#deps;
+    if (wroteUntilMs > doubts.record.wroteUntilMs) doubts.update({ wroteUntilMs });
+    if (scan !== undefined) {
+      const { scans } = doubts.record;
+      if (scans.length === 0) this.#dueMs = Math.max(this.#dueMs, clock.monotonicMs() + SCAN_MS);
+      this.lastScanMs = clock.nowMs();
+      const isCovered = (it: ScanDoubt): boolean =>
+        it.untilMs <= scan.untilMs && isDeepStrictEqual({ ...it, untilMs: scan.untilMs }, scan);
+      doubts.update({ scans: [...scans.filter((it) => !isCovered(it)), scan] });
+    }
+    const hasDoubts = doubts.record.scans.some(({ witness }) => witness === from);
+    this.#isUrgent ||= isUrgent && hasDoubts;
+    if (hasDoubts) progress.wakeups.requestTick();
+    return hasDoubts;
+  }
+
+  *#resolve(scan: ScanDoubt): Task {
+    const { view, client, clock, doubts } = this.#deps;
+    const { witness: peer, untilMs, mask, ranges, unsharded } = scan;
+    if (clock.monotonicMs() < this.#startMs + CONNECT_MS && !client.isConnected(peer)) interrupt();
+    const selection = { ...selectAll(view), ranges, unsharded, ...(mask && { mask }) };
+    const findUnconfirmed = (offers: Uint8Array[]) => this.#findUnconfirmed(scan, offers);
+    yield* doubts.resolve({ cause: 'scan', peer, selection, untilMs, findUnconfirmed });
+    doubts.update({ scans: doubts.record.scans.filter((it) => it !== scan) });
+  }
+
+  *#findUnconfirmed(scan: ScanDoubt, offers: Uint8Array[]): Task<Uint8Array[]> {
+    if (this.#isStopped) interrupt();
+    if (!this.#hasWitness(scan)) return offers;
+    return yield* selectEvicted(this.#deps.client.storeOf(scan.witness).sendBatch, offers);
+  }
+
+  /** Before a stop, waits for the walks that need this node, for at most `timeoutMs`. */
+  *finish(timeoutMs: number): Task {
+    const { view, clock, timers, doubts } = this.#deps;
+    const endMs = clock.monotonicMs() + timeoutMs;
+    this.#announceScans();
+    while (this.lastScanMs > 0 && clock.monotonicMs() < endMs) {
+      this.#isUrgent = true;
+      this.tick(clock.monotonicMs());
+      yield* pause(timers, POLL_MS);
+      const peers = this.#announced.untilMs > 0 ? view.livePeerIds : [];
+      const answers = yield* all(peers.map((id) => this.#tell(id, undefined, true)));
+      if (!answers.includes(true) && doubts.record.scans.length === 0) return;
+    }
+  }
+
   stop(): void {
-    this.#noteScans();
-    this.#noteLosses();
-    this.#waiting.clear();
-    this.#walking = undefined;
+    this.#isStopped = true;
+    // A pending wait would keep the arena's memory alive.
+    for (const signal of this.#deps.scanSignals ?? []) signal.notify();
   }
 }

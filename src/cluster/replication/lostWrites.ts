@@ -51,7 +51,7 @@ export class LostWrites {
     this.#byPeer = new Map(saved?.byPeer);
   }
 
-  /** Records that some of the writes so far will never reach a peer, or this node's own log. */
+  /** Records that some of the writes so far will never reach a peer. */
   note(id: string): void {
     this.#byPeer.set(id, Math.ceil(this.#deps.clock.nowMs()));
   }

@@ -16,6 +16,7 @@ import {
 } from './clients.js';
 import type { Deployment } from './deployment.js';
 import { type Fault, History, type Outage } from './history.js';
+import { checkKeptKeys, type UnequalDeployment } from './keptKeys.js';
 
 const TIMEOUT_MS = 120_000;
 const PAGES_AT_ONCE = 10;
@@ -32,6 +33,7 @@ export class ReplacedCheck {
   readonly #clients: Clients;
   /** The nodes that take no connections. */
   readonly #down = new Set<string>();
+  #isScanning = false;
 
   /** The nodes must have been started. */
   constructor(deployment: Deployment, random: Random) {
@@ -72,7 +74,7 @@ export class ReplacedCheck {
     return this.#waitWhile(() => (this.#clients.pending > 0 ? 'a request is open' : undefined));
   }
 
-  async #await(change: Promise<void>): Promise<void> {
+  async #await(change: Promise<unknown>): Promise<void> {
     let reason: string | undefined = 'a node is still starting or stopping';
     const done = change.finally(() => {
       reason = undefined;
@@ -232,6 +234,9 @@ export class ReplacedCheck {
     const away = isOne ? [pick(random, members)] : this.#drawNodes(members);
     if (fault === 'wipe' && !hasCopies) return this.#takeAway(members);
     await this.#awaitResponses();
+    // The fault then meets the doubts of a scan.
+    if (this.#isScanning)
+      for (const id of members) await this.#await(deployment.scan?.(id) ?? Promise.resolve());
     if (this.#happens(0.75)) await deployment.sleep(deployment.lagMs);
     await this.#inject(fault, away);
     // A master that is cut off goes on renewing until its lease ends.
@@ -320,11 +325,21 @@ export class ReplacedCheck {
     }
   }
 
-  /** Returns the first and the last violations. */
-  async run(rounds: number): Promise<string[]> {
+  async #checkKeptKeys(deployment: UnequalDeployment): Promise<void> {
+    const events = await checkKeptKeys(deployment, this.#random, {
+      until: (change) => this.#await(change),
+      while: (findReason) => this.#waitWhile(findReason),
+    });
+    for (const event of events) this.events[event] = (this.events[event] ?? 0) + 1;
+    this.#isScanning = this.#happens(0.5);
+  }
+
+  /** Returns the first and the last violations. Unequal nodes get the opposite check first. */
+  async run(rounds: number, unequal?: UnequalDeployment): Promise<string[]> {
     const problems: string[] = [];
     try {
       await this.#settle();
+      if (unequal !== undefined) await this.#checkKeptKeys(unequal);
       for (let round = 0; round < rounds; round++) await this.#runRound();
       if (this.#happens(0.3)) await this.#evictRenewed(this.#deployment.regions[0] ?? []);
     } catch (error) {

@@ -37,6 +37,8 @@ export interface Deployment extends Timing {
   addNode(): Promise<void>;
   /** Compacts a node's data log. Real nodes do so by themselves. */
   compact?(id: string): Promise<void>;
+  /** Lists a page of a node's keys, as a client does. */
+  scan?(id: string): Promise<unknown>;
   /** Aborts the connections to a node, with the responses that are on their way. */
   resetLinksTo?(id: string): void;
 

@@ -21,15 +21,13 @@
  */
 import { messageOf } from '../../../base/errors.js';
 import { all, attempt, interrupt, runTask, type Task } from '../../../base/task.js';
-import { versionTimeMs } from '../../../base/versionTime.js';
-import { ask, OFFERS, walk } from '../../../pipeline/walk.js';
-import { STATUS } from '../../../protocol/status.js';
 import { LEVEL_ALL } from '../../../protocol/wire.js';
 import type { NodeContext } from '../../replication/nodeContext.js';
-import { purgeRequest, quorumPeekRequest, readReplica } from '../../replication/replicaRequests.js';
+import { quorumPeekRequest, readReplica } from '../../replication/replicaRequests.js';
 import { TOMBSTONE_GRACE_MS } from '../../replication/replicatedWrite.js';
 import type { ReplicaState } from '../../shared/replicaState.js';
-import { hasOffered, keyOf, selectByStatus, versionOf } from '../batches.js';
+import { hasOffered, keyOf, offerFrame, purgeFrame, selectByStatus } from '../batches.js';
+import type { Doubts } from '../doubt.js';
 import { type MemberGroups, selectByOwners } from '../keySelection.js';
 import type { RepairClient } from '../repairClient.js';
 
@@ -49,8 +47,8 @@ export interface LastContactStore {
   readonly save: (contact: LastContact) => void;
 }
 
-export interface StaleReplicaCheckDeps
-  extends Pick<NodeContext, 'clock' | 'log' | 'view' | 'sendLocal'> {
+export interface StaleReplicaCheckDeps extends Pick<NodeContext, 'clock' | 'log' | 'view'> {
+  readonly doubts: Pick<Doubts, 'resolve'>;
   readonly replicaState: ReplicaState;
   /** Whether the node started empty, in which case it holds no deleted keys. */
   readonly isEmpty: boolean;
@@ -65,6 +63,10 @@ const CHECK_INTERVAL_MS = 1_000;
 const RETRY_MS = 5_000;
 /** The keys that an owner lacks are verified one by one, this many at once. */
 const CONCURRENT_KEYS = 256;
+
+/** Only established owners are asked, because a migration target may not have the key yet. */
+const askedAmong = ([holders = []]: MemberGroups, others: readonly string[]): string[] =>
+  holders.map(({ id }) => id).filter((id) => others.includes(id));
 
 export class StaleReplicaCheck {
   readonly #deps: StaleReplicaCheckDeps;
@@ -191,50 +193,40 @@ export class StaleReplicaCheck {
     this.#recordContact();
   }
 
-  /** Drops old keys that none of the owners in `others`, which stayed in contact, still has. */
+  /**
+   * Drops old keys that none of the owners in `others`, which stayed in contact, still has. That
+   * leaves no tombstone, because it is not certain that they were deleted.
+   */
   *#dropStaleKeys(others: readonly string[]): Task {
-    const { view, client, sendLocal, clock, log } = this.#deps;
-    const beforeMs = clock.nowMs() - TOMBSTONE_GRACE_MS;
-    log.info(
-      { sinceMs: this.#contactMs },
-      'node was offline longer than the tombstone grace period (24h); verifying older keys ' +
-        'against other replicas',
-    );
-    // Ask only established owners: a migration target may not have the key yet.
-    const askedAmong = ([holders = []]: MemberGroups): string[] =>
-      holders.map(({ id }) => id).filter((id) => others.includes(id));
-    const verify = (offer: Uint8Array) =>
-      this.#dropIfStale(offer, askedAmong(view.groupsOf(keyOf(offer))));
-    const mayContinue = (): boolean => !this.#stopped && this.#isInContact();
-    const askedFirst = (id: string) =>
-      selectByOwners(view, (groups) => askedAmong(groups)[0] === id);
-    let dropped = 0;
-    for (const [id, selection] of others.map((id) => [id, askedFirst(id)] as const)) {
-      const { sendBatch } = client.storeOf(id);
-      yield* walk(sendLocal, selection, OFFERS, function* ({ frame }) {
-        const lacking = yield* selectByStatus(sendBatch, frame, (status) => !hasOffered(status));
-        const old = lacking.filter((offer) => versionTimeMs(versionOf(offer)) < beforeMs);
-        do {
-          if (!mayContinue()) interrupt();
-          dropped += (yield* all(old.splice(0, CONCURRENT_KEYS).map(verify))).filter(
-            Boolean,
-          ).length;
-        } while (old.length > 0);
-      });
+    const { view, clock, doubts } = this.#deps;
+    const untilMs = clock.nowMs() - TOMBSTONE_GRACE_MS - 1;
+    for (const peer of others) {
+      const selection = selectByOwners(view, (groups) => askedAmong(groups, others)[0] === peer);
+      const findUnconfirmed = (offers: Uint8Array[]) => this.#findAbsent(peer, offers, others);
+      const doubt = { peer, selection, untilMs, findUnconfirmed, removalOf: purgeFrame };
+      yield* doubts.resolve({ cause: 'absence', ...doubt });
     }
-    log.info({ dropped }, 'dropped stale keys that no other replica has');
   }
 
-  /** Leaves no tombstone, because it is not certain that the key was deleted. */
-  *#dropIfStale(offer: Uint8Array, owners: readonly string[]): Task<boolean> {
-    const { view, client, sendLocal } = this.#deps;
-    const request = quorumPeekRequest(keyOf(offer), LEVEL_ALL, view.topology?.version ?? 0, false);
+  *#findAbsent(peer: string, offers: Uint8Array[], others: readonly string[]): Task<Uint8Array[]> {
+    const { sendBatch } = this.#deps.client.storeOf(peer);
+    const lacking = yield* selectByStatus(sendBatch, offerFrame(offers), (it) => !hasOffered(it));
+    const absent: Uint8Array[] = [];
+    do {
+      if (this.#stopped || !this.#isInContact()) interrupt();
+      const some = lacking.splice(0, CONCURRENT_KEYS);
+      const results = yield* all(some.map((offer) => this.#isAbsent(keyOf(offer), others)));
+      absent.push(...some.filter((_, n) => results[n]));
+    } while (lacking.length > 0);
+    return absent;
+  }
+
+  *#isAbsent(key: Uint8Array, others: readonly string[]): Task<boolean> {
+    const { view, client } = this.#deps;
+    const owners = askedAmong(view.groupsOf(key), others);
+    const request = quorumPeekRequest(key, LEVEL_ALL, view.topology?.version ?? 0, false);
     const replicas = yield* all(owners.map((id) => readReplica(client.storeOf(id).send, request)));
     if (owners.length === 0 || replicas.some((it) => it?.version !== undefined)) return false;
-    if (replicas.includes(undefined)) interrupt();
-    const { status } = (yield* ask(sendLocal, purgeRequest(keyOf(offer), versionOf(offer)))) ?? {};
-    // NOT_FOUND means that the key was overwritten or removed meanwhile.
-    if (status !== STATUS.OK && status !== STATUS.NOT_FOUND) interrupt();
-    return status === STATUS.OK;
+    return !replicas.includes(undefined) || interrupt();
   }
 }

@@ -134,6 +134,11 @@ function setUp(
   view.identify('a');
   view.setTopology(firstTopology([member('a')]));
   const cluster = new RemoteCluster({
+    doubts: {
+      record: { scans: [], loggedUntilMs: 0, wroteUntilMs: 0 },
+      noteWrites: ignore,
+      resolve: () => expect.fail('no key is in doubt'),
+    },
     name: 'west',
     localName: 'east',
     linkName: 'test',

@@ -36,6 +36,11 @@ it('pauses for an hour between periodic resyncs that take more than an hour', as
   const request = (_: unknown, frame: Uint8Array, _ms: number, callback: ResponseCallback) =>
     timers.after(45 * MINUTE_MS, () => callback(responseTo(frame)));
   const resync = new Resync({
+    doubts: {
+      record: { scans: [], loggedUntilMs: 0, wroteUntilMs: 0 },
+      noteWrites: ignore,
+      resolve: () => expect.fail('no key is in doubt'),
+    },
     name: 'west',
     clock: timers,
     timers,

@@ -9,6 +9,7 @@ import { RemoteCluster } from '../../../../src/cluster/remote/remoteCluster.js';
 import { resyncBitOf } from '../../../../src/cluster/remote/resyncRequest.js';
 import { withholdService } from '../../../../src/cluster/remote/withholdRequest.js';
 import { localBatchSender } from '../../../../src/cluster/repair/batches.js';
+import { Doubts } from '../../../../src/cluster/repair/doubt.js';
 import { ReplicaState } from '../../../../src/cluster/shared/replicaState.js';
 import { ReplicationProgress } from '../../../../src/cluster/shared/replicationProgress.js';
 import { NO_CREDENTIALS } from '../../../../src/cluster/transport/peerCredentials.js';
@@ -37,6 +38,7 @@ import {
 import { PEER } from '../../../../src/security/principal.js';
 import { encodeTopology } from '../../../../src/topology/topologyCodec.js';
 import { PipelineHarness, RecordingSession } from '../../../support/pipelineHarness.js';
+import { SILENT_LOG } from '../../../support/silentLog.js';
 import { firstTopology, member } from '../support/clusters.js';
 
 const replicaState = new ReplicaState(new Int32Array(new SharedArrayBuffer(64)));
@@ -168,6 +170,11 @@ function setUp() {
   const warnings: object[] = [];
   view.identify('a');
   view.setTopology(firstTopology([member('a'), member('b')]));
+  const senders = {
+    sendLocal: pipeline.callLocal.bind(pipeline),
+    sendLocalBatch: localBatchSender((frame, callback) => pipeline.callLocalFrame(frame, callback)),
+  };
+  const doubts = new Doubts({ ...senders, clock: timers, log: SILENT_LOG, isEmpty: true });
   const cluster = new RemoteCluster({
     name: 'west',
     localName: 'east',
@@ -184,8 +191,8 @@ function setUp() {
     store,
     maxValueBytes: MIB,
     clocks: { minFutureVersion: 2n ** 64n },
-    sendLocal: (request, callback) => pipeline.callLocal(request, callback),
-    sendLocalBatch: localBatchSender((frame, callback) => pipeline.callLocalFrame(frame, callback)),
+    ...senders,
+    doubts,
     bandwidth: new TokenBucket(timers, { perSecond: 1e9, burstSeconds: 1 }),
     fetchPeerContacts: async () => [],
     queueBytes: 0,
@@ -214,7 +221,7 @@ function setUp() {
     expect(copied()).toBeLessThan(KEYS);
   };
   const steps = { run, runUntil, settle, startScan };
-  return { remote, local, cluster, timers, store, warnings, copied, ...steps };
+  return { remote, local, cluster, timers, store, doubts, warnings, copied, ...steps };
 }
 
 describe('an interrupted resync', () => {
@@ -383,6 +390,7 @@ describe('after an outage in which this node has evicted its writes', () => {
     remote.cut();
     await run(5_000);
     for (const key of OUTDATED) write(local, key);
+    rig.doubts.noteWrites(timers.nowMs());
     // Without peers a delete leaves only a watermark, as the eviction of a new value does.
     for (const key of OUTDATED.filter((it) => it !== 'overwritten'))
       local.pipeline.callLocal(requestFrame({ id: 0, opcode: OP_DELETE, key }), ignore);

@@ -6,6 +6,7 @@ import { decodeIfValid } from '../../../../src/base/fieldCodec.js';
 import { seededRandom } from '../../../../src/base/random.js';
 import { systemTimers } from '../../../../src/base/timers.js';
 import { RepairScheduler } from '../../../../src/cluster/repair/antiEntropy.js';
+import { Doubts } from '../../../../src/cluster/repair/doubt.js';
 import { GRADE } from '../../../../src/cluster/repair/rejoin/repairRecord.js';
 import { requestCodec } from '../../../../src/cluster/repair/repairMessage.js';
 import { watermarkResponse } from '../../../../src/cluster/replication/watermarkCheck.js';
@@ -17,6 +18,7 @@ import { OP_CHECK_WATERMARK, OP_SCAN, REQUEST_OPCODE_AT } from '../../../../src/
 import { NO_DIGEST, type Topology } from '../../../../src/topology/topology.js';
 import { ClusterView } from '../../../../src/topology/view.js';
 import { seed } from '../../../support/seed.js';
+import { SILENT_LOG } from '../../../support/silentLog.js';
 import { CLUSTER, FIRST_VERSION, TestReplica } from '../../../support/testReplica.js';
 import { waitFor } from '../../../support/waitFor.js';
 import { WORKING_LINKS } from '../../../support/workingLinks.js';
@@ -70,27 +72,31 @@ class Fixture {
     this.progress.peers.setRunId(this.row, this.b.progress.runId);
     const clock = { nowMs: () => this.a.rig.nowMs, monotonicMs: () => this.#monotonicMs };
     const [, peer] = configuration.target.members;
+    const local = {
+      clock,
+      log: SILENT_LOG,
+      sendLocal: this.a.send,
+      sendLocalBatch: this.a.sendBatch,
+    };
     this.repairs = new RepairScheduler({
+      ...local,
+      doubts: new Doubts({ ...local, isEmpty: true }),
       view,
       progress: this.progress,
       links: WORKING_LINKS,
-      clock,
       timers: systemTimers,
       random: seededRandom(seed),
-      log: { info: () => {}, warn: () => {}, error: () => {}, debug: () => {} },
       forwarder: {
         request: (_, request, __, callback) => this.#askPeer(request, callback),
         requestBatch: (_, batch) => this.b.sendBatchFromPeer(batch),
       },
-      sendLocal: this.a.send,
-      sendLocalBatch: this.a.sendBatch,
       clearVersions: () => NO_CLEARS,
       hasLocalClears: () => false,
       isReadOnly: () => this.isReadOnly,
       changeCount: () => this.a.rig.lane.changeCount(),
       isEmpty: false,
       hasKeptKeys: true,
-      hints: { countFor: () => 0, needsRepair: () => false },
+      hints: { countFor: () => 0, needsRepair: () => false, markNeedsRepair: () => {} },
       lostWrites: {
         untilMs: () => 0,
         peersSince: () => [],

@@ -66,6 +66,15 @@ const PROGRESS = {
 };
 
 const POSITION = { term: 7, author: 3, databases: 4, condition: 2 };
+export const SCAN_DOUBT = {
+  witness: 'b',
+  run: CLUSTER,
+  topologyVersion: 7,
+  untilMs: 1_700_000_000_000,
+  unsharded: 4,
+  ranges: [Uint8Array.of(), Uint8Array.of(109)],
+  mask: Uint8Array.of(2),
+};
 const TREE = {
   cluster: CLUSTER,
   topologyVersion: 7,
@@ -252,6 +261,7 @@ export const CLUSTER_FORMATS: readonly Format[] = [
       losses: { kind: 'losses', sinceMs: TREE.cutoffMs },
       keyCount: { kind: 'keyCount', cluster: CLUSTER, topologyVersion: 7 },
       watermarks: { kind: 'watermarks' },
+      doubt: { kind: 'doubt', scan: SCAN_DOUBT, isUrgent: true, wroteUntilMs: TREE.cutoffMs },
     }),
   },
   {
@@ -281,6 +291,7 @@ export const CLUSTER_FORMATS: readonly Format[] = [
         hasHints: true,
       }),
       'ok: watermarks': repairResponse('watermarks', [VERSION, 0n]),
+      'ok: doubt': repairResponse('doubt', true),
       'a body of one number': sample(encodeU64, decodeU64, VERSION),
     },
   },

@@ -12,6 +12,7 @@ import { type Gap, Gaps } from '../../../../src/cluster/remote/gaps.js';
 import { RemoteContacts } from '../../../../src/cluster/remote/remoteContacts.js';
 import { checkpointFile } from '../../../../src/cluster/repair/checkpointFile.js';
 import { clearBaselineFile } from '../../../../src/cluster/repair/clearBaselineFile.js';
+import { doubtFile } from '../../../../src/cluster/repair/doubt.js';
 import { lastContactFile } from '../../../../src/cluster/repair/rejoin/lastContactFile.js';
 import { shutdownMarkerFile } from '../../../../src/cluster/repair/rejoin/shutdownMarker.js';
 import { HintFile, readHints } from '../../../../src/cluster/replication/hints/hintFile.js';
@@ -60,6 +61,7 @@ import {
   makeGoldenBackup,
   makeGoldenCompacted,
 } from '../../persistence/support/goldenLogs.js';
+import { SCAN_DOUBT } from './clusterFormats.js';
 import {
   BOOT_A,
   BOOT_B,
@@ -369,6 +371,11 @@ export const FILE_FORMATS: readonly Format[] = [
       'clear baseline': storeSample('cluster.baseline', clearBaselineFile, {
         cluster: CLUSTER,
         version: VERSION,
+      }),
+      doubts: storeSample('cluster.doubts', doubtFile, {
+        scans: [SCAN_DOUBT],
+        loggedUntilMs: START_MS - 7,
+        wroteUntilMs: START_MS,
       }),
       'last contact': storeSample('cluster.touched', lastContactFile, {
         contactMs: START_MS,

@@ -1,9 +1,11 @@
 /** A node that was offline beyond the tombstone grace period, with three release-core stores. */
+
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeEach, describe, expect, test } from 'vitest';
 import { suspend } from '../../../../../src/base/task.js';
 import { systemTimers } from '../../../../../src/base/timers.js';
+import { Doubts } from '../../../../../src/cluster/repair/doubt.js';
 import { lastContactFile } from '../../../../../src/cluster/repair/rejoin/lastContactFile.js';
 import {
   type LastContact,
@@ -14,6 +16,7 @@ import { ReplicationProgress } from '../../../../../src/cluster/shared/replicati
 import { systemDevice } from '../../../../../src/persistence/disk/device.js';
 import { ClusterView } from '../../../../../src/topology/view.js';
 import { MIB, Rig, START_MS } from '../../../../support/rig.js';
+import { SILENT_LOG } from '../../../../support/silentLog.js';
 import { tempDir } from '../../../../support/tempDir.js';
 import { batchSenderFor } from '../../../../support/testReplica.js';
 import { FLAG, OP, STATUS } from '../../../../support/wire.js';
@@ -57,13 +60,18 @@ class Fixture {
         this.persisted = contact;
       },
     };
+    const clock = { nowMs: () => this.nowMs, monotonicMs: () => this.#seconds * 1000 };
+    const local = {
+      sendLocal: senderFor(this.rigs.a),
+      sendLocalBatch: batchSenderFor(this.rigs.a),
+    };
     this.check = new StaleReplicaCheck({
       view: this.view,
-      sendLocal: senderFor(this.rigs.a),
+      doubts: new Doubts({ ...local, clock, log: SILENT_LOG, isEmpty }),
       replicaState: this.replicaState,
       isEmpty,
-      clock: { nowMs: () => this.nowMs, monotonicMs: () => this.#seconds * 1000 },
-      log: { info: () => {}, warn: () => {}, error: () => {}, debug: () => {} },
+      clock,
+      log: SILENT_LOG,
       lastContact: storage === 'kept' ? store : undefined,
       client: {
         isConnected: (id) => this.connected.has(id),
