@@ -215,7 +215,11 @@ export class SimulatedDeployment implements UnequalDeployment {
 
   async #end(id: string, fault: Fault): Promise<void> {
     const cluster = this.#clusterOf(id);
+    // A simulated crash stops the node's parts, which would save their backlogs for other regions.
+    const isCrash = fault === 'kill' && this.regions.length > 1;
+    const directory = isCrash ? cluster.volumeOf(id).snapshot() : undefined;
     await cluster.stop(id, fault === 'stop' ? 'SIGTERM' : 'SIGKILL');
+    if (directory !== undefined) cluster.volumeOf(id).restore(directory);
     if (fault === 'wipe') cluster.loseLog(id);
     for (const [end, via] of this.#open) if (via === id) end();
   }
