@@ -76,7 +76,7 @@ test.each([
   },
 );
 
-test.skipIf(process.platform !== 'linux').each(['TCP', 'TLS'])(
+test.each(['TCP', 'TLS'])(
   'over %s, they also survive if a slow reader then responds',
   async (transport) => {
     const bytes = 8192;
