@@ -21,6 +21,7 @@ export {
   L_PENDING_READS, H_WATERMARKS_AT, VERSION_COUNTER_BITS, H_LOCAL_CLEAR_VERSION, H_OBSERVED_VERSION,
   H_CLEAR_VERSIONS, H_QUOTA_BYTES, H_QUOTAS, H_QUOTA_SLACK, H_DATABASE_WATERMARKS, L_DATABASES,
   H_CLEAR_COUNT, H_SHRINK_CHAINS, H_PACKED_BYTES_MAX, H_LEAF_BYTES_MAX, H_CHILDREN_MAX, H_TICKET,
+  H_SEGMENTS_MAX, H_WANTED_SEGMENTS, H_WANTED_BUCKETS, H_COUNTS_AT, H_STORE_BYTES,
   H_PICK_LIMIT, L_EXPIRING_KEYS, L_FEED_FILLER,
   H_REMOVED_TREES, H_SAMPLES_AT, H_SAMPLE_LIMIT, L_SAMPLE_HITS, L_SAMPLE_MISSES, H_RECENCY_QUANTUM,
   H_WORKSPACES_AT, H_LARGE_STAGING_BYTES, STATIC_END, H_SLOT_KEYS_AT, H_EVENT_CLASSES,
@@ -164,6 +165,9 @@ export {
 export { format } from "./exec/initArena";
 export * from "./exec/gauges";
 export { decidedDatabase, isHoldingUp, recoverLane, recoverOwnLane } from "./exec/laneRecovery";
+export {
+  RESIZE_PROGRESSED, RESIZE_STUCK, contiguousBytes, isResizing, resize, resizeStep, segmentsAtSize,
+} from "./exec/resize";
 export { needsShrink, shrink } from "./exec/shrink";
 export { BATCH_SLOT_BYTES } from "./exec/slot";
 export * from "./exec/split";

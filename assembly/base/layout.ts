@@ -9,7 +9,7 @@
  *   floorsAt   version floors    FLOORS x 8
  *   ghostAt    ghost buckets     8 each
  *   tableAt    buckets           BUCKET_BYTES each
- *   tableEnd   chain counts      16 per 64 buckets: see `chainDatabases.ts`
+ *   countsAt   chain counts      16 per 64 buckets: see `chainDatabases.ts`
  *   segmentsAt segment headers   SEGMENT_HEADER_BYTES each
  *   pagesAt    page words        PAGES_PER_SEGMENT x 8 per segment
  *   deadAt     dead bytes        4 per segment and lane
@@ -22,6 +22,9 @@
  *   due times  8 per range of the table, if there can be events: see `events.ts`
  *   workspaces one per lane, and the large staging area: see `redis/workspace.ts`
  *   samples    the ring of `keySample.ts`, at the end of the memory
+ *
+ * In an arena that can grow, the parts from the ghost to the segments come behind the samples, and
+ * have room for their largest size. The buffers so keep offsets that V8 takes for small integers.
  *
  * All static data is constant, because every new instance rewrites it in the shared memory.
  * Each instance copies the geometry into its own globals when it attaches.
@@ -84,7 +87,14 @@ export const PACKED_BYTES_MAX: u32 = 4096;
 const LEAF_BYTES_MAX: u32 = 1024;
 export const CHILDREN_MAX: u32 = 32;
 
-/* Geometry, written by `format` and constant from then on. */
+/** The positions of keys: the values of the upper half of a hash. */
+export const POSITIONS: u64 = 1 << 32;
+
+/*
+ * Geometry, written by `format`. Only `resize.ts` and `rehash.ts` change a few of these words:
+ * those of the table in the exclusive section, and the counts of segments at any time, because a
+ * stale count only hides free segments or shifts a threshold.
+ */
 export const H_MAGIC: u32 = 64;
 export const H_LANES: u32 = 68;
 export const H_LANES_AT: u32 = 72;
@@ -129,6 +139,20 @@ export const H_DUE_FIELDS_AT: u32 = 208;
 /** Written by the host: see `storedBytesMax` and `feedWindowBytes`. */
 export const H_STORED_BYTES_MAX: u32 = 212;
 export const H_FEED_WINDOW_BYTES: u32 = 216;
+/** The most segments that the arena has room for, and those that are not released. */
+export const H_SEGMENTS_MAX: u32 = 220;
+export const H_USABLE_SEGMENTS: u32 = 224;
+/** `rehash.ts`: the lower number of chains, and the split, a u64. Both are 0 between passes. */
+export const H_LOW_BUCKETS: u32 = 228;
+export const H_SPLIT: u32 = 232;
+export const H_IS_TABLE_GROWING: u32 = 240;
+export const H_COUNTS_AT: u32 = 244;
+/** What the arena has once it has reached the size H_STORE_BYTES. */
+export const H_WANTED_SEGMENTS: u32 = 248;
+export const H_WANTED_BUCKETS: u32 = 252;
+/** H_STORE_BYTES and H_TABLE_BUCKETS as `format` has set them. */
+export const H_FIRST_STORE_BYTES: u32 = 3832;
+export const H_FIRST_BUCKETS: u32 = 3836;
 
 /**
  * Shared words, grouped by cache line. `docs/internals/store.md#threads` has the rules. The first
@@ -400,7 +424,7 @@ export let lanes: u32 = 0;
 export let lanesAt: u32 = 0;
 export let floorsAt: u32 = 0;
 export let segmentsAt: u32 = 0;
-export let segments: u32 = 0;
+export let segmentsMax: u32 = 0;
 export let segmentShift: u32 = 0;
 export let segmentBytes: u32 = 0;
 export let pageWordsAt: u32 = 0;
@@ -410,8 +434,7 @@ export let pageBytes: u32 = 0;
 export let ghostAt: u32 = 0;
 export let ghostBuckets: u32 = 0;
 export let tableAt: u32 = 0;
-export let tableBuckets: u32 = 0;
-export let tableEnd: u32 = 0;
+export let countsAt: u32 = 0;
 export let storeAt: u32 = 0;
 /** The largest value that a client may write. A longer collection is copied in parts. */
 export let valueBytesMax: u32 = 0;
@@ -444,6 +467,45 @@ export function alignUp(n: u32, to: u32): u32 {
   return (n + to - 1) & ~(to - 1);
 }
 
+/** The number of segments that have ever been usable, which bounds a loop over all of them. */
+@inline
+export function allSegments(): u32 {
+  return load<u32>(H_SEGMENTS);
+}
+
+/** The number of segments that are not released, which is the measure of the arena's size. */
+@inline
+export function usableSegments(): u32 {
+  return load<u32>(H_USABLE_SEGMENTS);
+}
+
+/** The number of chains. Some are empty while `isRehashing`. */
+@inline
+export function tableBuckets(): u32 {
+  return load<u32>(H_TABLE_BUCKETS);
+}
+
+@inline
+export function isRehashing(): bool {
+  return load<u32>(H_LOW_BUCKETS) != 0;
+}
+
+/** The number of the chain that holds a position: see `rehash.ts`. */
+@inline
+export function chainOf(position: u64): u32 {
+  const chainsAt = select<u32>(H_LOW_BUCKETS, H_TABLE_BUCKETS, position < load<u64>(H_SPLIT));
+  return u32((position * u64(load<u32>(chainsAt))) >> 32);
+}
+
+/** The first position in chain `n` or a later one. */
+export function firstPositionOf(n: u32): u64 {
+  const split = load<u64>(H_SPLIT);
+  const low = u64(load<u32>(H_LOW_BUCKETS));
+  const belowSplit = low == 0 ? split : ((u64(n) << 32) + low - 1) / low;
+  if (belowSplit < split) return belowSplit;
+  return max(split, ((u64(n) << 32) + tableBuckets() - 1) / tableBuckets());
+}
+
 /** The offset of lane `n`'s block. */
 @inline
 export function laneBlock(n: u32): u32 {
@@ -471,7 +533,7 @@ export function readGeometry(n: u32): void {
   laneAt = laneBlock(n);
   floorsAt = load<u32>(H_FLOORS_AT);
   segmentsAt = load<u32>(H_SEGMENTS_AT);
-  segments = load<u32>(H_SEGMENTS);
+  segmentsMax = load<u32>(H_SEGMENTS_MAX);
   segmentShift = load<u32>(H_SEGMENT_SHIFT);
   segmentBytes = 1 << segmentShift;
   pageWordsAt = load<u32>(H_PAGES_AT);
@@ -481,8 +543,7 @@ export function readGeometry(n: u32): void {
   ghostAt = load<u32>(H_GHOST_AT);
   ghostBuckets = load<u32>(H_GHOST_BUCKETS);
   tableAt = load<u32>(H_TABLE_AT);
-  tableBuckets = load<u32>(H_TABLE_BUCKETS);
-  tableEnd = tableAt + tableBuckets * BUCKET_BYTES;
+  countsAt = load<u32>(H_COUNTS_AT);
   storeAt = load<u32>(H_STORE_AT);
   valueBytesMax = load<u32>(H_VALUE_BYTES_MAX);
   storedBytesMax = max<u32>(load<u32>(H_STORED_BYTES_MAX), valueBytesMax);

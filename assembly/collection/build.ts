@@ -10,7 +10,8 @@
  *   entry     0 sort key u64 | 8 element u32 | 12 bytes u32
  */
 import {
-  CHILDREN_MAX, alignUp, childrenMax, lanes, leafBytesMax, segmentBytes, segmentShift, segments,
+  CHILDREN_MAX, alignUp, childrenMax, lanes, leafBytesMax, segmentBytes, segmentShift,
+  usableSegments,
 } from "../base/layout";
 import { TYPE_LIST, TYPE_STREAM } from "../base/wire";
 import { chargeBudget } from "../base/workBudget";
@@ -67,11 +68,16 @@ export function buildCost(length: u32, count: u32): u32 {
   return count + (length >> 7);
 }
 
+export function minSegmentsForTrees(): u32 {
+  return lanes * SEGMENTS_PER_LANE + SEGMENTS_BESIDES;
+}
+
 /** Whether this arena can hold such a collection as a tree. Otherwise it stays packed. */
 export function fitsAsTree(kind: u32, keyLength: u32, length: u32, count: u32): bool {
-  if (segments < lanes * SEGMENTS_PER_LANE + SEGMENTS_BESIDES) return false;
+  if (usableSegments() < minSegmentsForTrees()) return false;
   if (itemBytesFor(keyLength, DRAFT_BYTES) + LOCATION_BYTES > segmentBytes) return false;
-  return estimateTreeBytes(kind, length, count) <= u64(segments / ARENA_SHARE) << u64(segmentShift);
+  const maxBytes = u64(usableSegments() / ARENA_SHARE) << u64(segmentShift);
+  return estimateTreeBytes(kind, length, count) <= maxBytes;
 }
 
 /** Whether the packed value has the order of the type's only tree, which mostly grows at an end. */

@@ -15,7 +15,7 @@
  * A staged update takes its nodes from the staging area instead, and leaves the store as it is.
  * There, the hash of a node holds the number of its update and the link of a list.
  */
-import { alignUp, lane, outboxAt_, outboxBytes_, segments } from "../base/layout";
+import { alignUp, lane, outboxAt_, outboxBytes_, usableSegments } from "../base/layout";
 import { chargeBudget } from "../base/workBudget";
 import {
   CURSOR_BRANCH, CURSOR_LEAF, CURSOR_NEXT, CURSOR_UPDATE, bump, commitItem, cursorAt, cursorSegment,
@@ -173,7 +173,7 @@ export function newNode(level: u32, order: u32, entries: u32, length: u32): u32 
 function openNodeSegment(cursor: u32): bool {
   if (updateResult != UPDATE_OK) return false;
   if (cursorSegment(cursor) != 0) holdSegment(cursor);
-  if (++openedSegments > segments / 2) updateResult = UPDATE_TOO_LARGE;
+  if (++openedSegments > usableSegments() / 2) updateResult = UPDATE_TOO_LARGE;
   else if (!openSegment(cursor, updateReserve, 0)) updateResult = UPDATE_NO_MEMORY;
   markUpdateStart(cursor);
   hasOpenedSegment = true;

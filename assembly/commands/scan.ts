@@ -25,7 +25,8 @@ import { copyVectors, sameBytes } from "../base/bytes";
 import { COUNTER_SCAN_ERROR, COUNTER_SCAN_OK, count } from "../base/counters";
 import { databaseOf } from "../base/database";
 import {
-  BUCKET_BYTES, H_CLIENT_SCANS, LINE_BYTES, segmentBytes, tableAt, tableBuckets,
+  BUCKET_BYTES, H_CLIENT_SCANS, LINE_BYTES, POSITIONS, chainOf, firstPositionOf, segmentBytes,
+  tableAt, tableBuckets,
 } from "../base/layout";
 import {
   FIELD_BYTES, FLAG_CURSOR, FLAG_LIMIT, FLAG_PEEK, FLAG_WITH_EXPIRY, FLAG_WITH_LEASES,
@@ -66,7 +67,6 @@ import {
 const FINGERPRINT_BYTES: u32 = 4;
 const DESCRIPTION_BYTES: u32 = 18;
 const POSITION_BITS: u64 = 32;
-const POSITIONS: u64 = 1 << POSITION_BITS;
 /** The most chains visited per request. */
 const CHAINS_MAX: u32 = 8192;
 /** The buckets whose items are prefetched together. */
@@ -204,7 +204,7 @@ function seekChain(): bool {
   const next = usesIndex ? nextChainOf(database, bucket) : bucket;
   if (next != bucket) position = chainStart = firstPositionOf(next);
   bucket = next;
-  return bucket < tableBuckets;
+  return bucket < tableBuckets();
 }
 
 /** Appends the keys of the current chain, and moves to the next. False if they do not all fit. */
@@ -230,7 +230,7 @@ function begin(requestFlags: u32, at: u32, length: u32, typeMask: u32, cursor: u
   types = typeMask;
   position = cursor;
   positionsEnd = POSITIONS;
-  bucket = u32((cursor * tableBuckets) >> POSITION_BITS);
+  bucket = chainOf(cursor);
   chainStart = firstPositionOf(bucket);
   isOneDatabase = !lists(FLAG_PEEK) || lists(FLAG_WITH_EXPIRY);
   usesIndex = isOneDatabase && !lists(FLAG_WITH_LEASES);
@@ -255,7 +255,7 @@ function lists(flag: u32): bool {
  */
 function prefetchItems(): void {
   const stride: u32 = (isWalk ? readsValues() : lists(FLAG_PEEK)) ? LINE_BYTES : 16;
-  prefetchedEnd = min<u32>(bucket + PREFETCH_BUCKETS, tableBuckets);
+  prefetchedEnd = min<u32>(bucket + PREFETCH_BUCKETS, tableBuckets());
   const end = tableAt + prefetchedEnd * BUCKET_BYTES;
   let loaded: u64 = 0;
   for (let home = tableAt + bucket * BUCKET_BYTES; home < end; home += BUCKET_BYTES) {
@@ -270,11 +270,6 @@ function prefetchItems(): void {
 
 function storedLength(item: u32): u32 {
   return isStub(item) ? stubLength(item) : valueLength(item);
-}
-
-@inline
-function firstPositionOf(n: u32): u64 {
-  return ((u64(n) << POSITION_BITS) + tableBuckets - 1) / tableBuckets;
 }
 
 /**

@@ -10,7 +10,7 @@
  * its victim could leave no stub.
  */
 import { COUNTER_EVICTED_CHAIN, count, countItems } from "../base/counters";
-import { segments, tableBuckets, tierMinBytes } from "../base/layout";
+import { isRehashing, tableBuckets, tierMinBytes, usableSegments } from "../base/layout";
 import { hashOfItem } from "../memory/hash";
 import { itemPolicyState, itemVersion, segmentOfItem } from "../memory/item";
 import { isAlive, isExpiryTombstone, isRemovable, isTombstone } from "../memory/itemStatus";
@@ -46,8 +46,8 @@ let hasExcess: bool = false;
 
 /** Whether the chain starting at bucket `home` may get another overflow bucket. */
 export function mayGrow(home: u32): bool {
-  if (!isUnderPressure() || tierMinBytes != 0) return true;
-  const entries = (u64(tableBuckets) + overflowCount()) * ENTRIES_PER_BUCKET;
+  if (!isUnderPressure() || tierMinBytes != 0 || isRehashing()) return true;
+  const entries = (u64(tableBuckets()) + overflowCount()) * ENTRIES_PER_BUCKET;
   const percent = overflowOf(home) == 0 ? LOAD_FIRST_PERCENT : LOAD_FURTHER_PERCENT;
   return countItems() * 100 >= entries * percent;
 }
@@ -71,7 +71,7 @@ function evictionOrder(item: u32): u64 {
 function queueOrder(item: u32): u64 {
   const word = segmentWord(segmentOfItem(item));
   const pool = wordPool(word);
-  const isDue = usesGhost(pool) && openedSince(word) > u64(segments / YOUNG_SHARE);
+  const isDue = usesGhost(pool) && openedSince(word) > u64(usableSegments() / YOUNG_SHARE);
   const ofValue = select<u32>(1, 3 - u32(isDue), pool == POOL_STUB);
   const queue = select<u32>(hasExcess ? 0 : 4, ofValue, pool == POOL_TOMBSTONE);
   return (u64(queue) << ORDER_QUEUE_SHIFT) + wordStamp(word);

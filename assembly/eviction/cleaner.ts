@@ -26,14 +26,14 @@ import {
   COUNTER_TIER_DROPPED, count,
 } from "../base/counters";
 import {
-  L_CLEANING, L_COUNTERS, L_SCRATCH, PAGES_PER_SEGMENT, itemsMax, lane, laneAt, laneBlock,
-  segmentBytes, segments,
+  L_CLEANING, L_COUNTERS, L_SCRATCH, PAGES_PER_SEGMENT, allSegments, itemsMax, lane, laneAt,
+  laneBlock, segmentBytes, usableSegments,
 } from "../base/layout";
 import { usesSampling } from "../base/policyKind";
 import {
   CURSOR_COMPACT_MAIN, CURSOR_COMPACT_SMALL, CURSOR_COMPACT_STUB, CURSOR_LEAF, CURSOR_MAIN,
-  CURSOR_TOMBSTONE, hasTrees, minFreeSegments, pagedBytesMax, sealCursor, sealLane, stubReserve,
-  survivorReserve, takeAllocated,
+  CURSOR_TOMBSTONE, hasTrees, minFreeSegments, pagedBytesMax, sealCursor, sealFull, sealLane,
+  stubReserve, survivorReserve, takeAllocated,
 } from "../memory/allocator";
 import { pin } from "../memory/epoch";
 import {
@@ -118,7 +118,7 @@ function cleanerState(): u32 {
  */
 @inline
 function targetFreeSegments(): u32 {
-  return minFreeSegments() + (hasManyDeadSegments ? segments / DEAD_FREE_SHARE : 0);
+  return minFreeSegments() + (hasManyDeadSegments ? usableSegments() / DEAD_FREE_SHARE : 0);
 }
 
 /** Runs after each batch. If free segments are low, cleans in proportion to the allocations. */
@@ -143,7 +143,7 @@ export function cleanIncrementally(): void {
  * Otherwise a few hot keys would make the whole arena resident, at a page fault for each page.
  */
 function retireDeadSegments(): void {
-  for (let n: u32 = 0; n < segments && load<u32>(cleanerState()) == 0; n++) {
+  for (let n: u32 = 0; n < allSegments() && load<u32>(cleanerState()) == 0; n++) {
     const header = segmentHeader(n);
     const word = segmentWord(header);
     if (wordState(word) != SEGMENT_SEALED || isNodePool(wordPool(word))) continue;
@@ -199,7 +199,7 @@ function evictForCompaction(bytes: u32): bool {
  * if there is nothing left to clean, or if other threads still pin the cleaned segments.
  */
 export function cleanOnDemand(): bool {
-  for (let n: u32 = 0; n < segments * 2; n++) {
+  for (let n: u32 = 0; n < usableSegments() * 2; n++) {
     const hasFreed = freeRemovedTrees();
     if (hasRemovedTrees()) return hasFreed;
     if (canAllocateDeferred()) return true;
@@ -216,9 +216,47 @@ export function cleanOnDemand(): bool {
  */
 function makeVictims(): bool {
   const needed = usesSampling() ? deadBytesNeeded : 0;
-  if (needed != 0) evictForCompaction(segmentBytes);
-  if (needed != 0 && deadBytesNeeded != needed) return true;
+  if (needed != 0 && evictsBySampling(segmentBytes)) return true;
   return (!isStuck && (selectNodes(NODES_FRAGMENTED) || selectNodes(NODES_ANY))) || needed != 0;
+}
+
+export function isCleaning(): bool {
+  return load<u32>(cleanerState()) != 0;
+}
+
+/** Makes a sealed segment the one that `cleanAhead` empties, without an eviction. */
+export function beginCompaction(header: u32): bool {
+  return claim(header, segmentWord(header), MODE_COMPACT);
+}
+
+/**
+ * Cleans about `bytes` of one segment, or evicts as much by sampling, although no write waits.
+ * Returns false if there is nothing to clean. It stops after one segment, because its few items may
+ * have freed many pages.
+ */
+export function cleanAhead(bytes: u32): bool {
+  if (freeRemovedTrees() || hasRemovedTrees()) return true;
+  isWriteWaiting = isStuck = false;
+  if (!isCleaning()) {
+    if (closeIdlePageSegments() != 0) return true;
+    if (usesSampling() && evictsBySampling(bytes)) return true;
+    if (!claimVictim(false)) {
+      if (usesSampling() && evictsBySampling(bytes)) return true;
+      return selectNodes(NODES_FRAGMENTED) || selectNodes(NODES_ANY);
+    }
+  }
+  for (let walked: u32 = 0; walked < bytes && isCleaning() && !isStuck && !hasRemovedTrees();) {
+    walked += cleanBatch(CLEANER_BATCH_SIZE);
+  }
+  takeAllocated();
+  sealFull();
+  return !isStuck;
+}
+
+function evictsBySampling(bytes: u32): bool {
+  const needed = deadBytesNeeded;
+  evictForCompaction(bytes);
+  return deadBytesNeeded != needed;
 }
 
 /** Whether the deferred write would now find enough memory. */
@@ -280,7 +318,7 @@ export function evictNext(): bool {
 
 /** Claims the next victim segment for this lane. Returns false if there is none. */
 function claimVictim(evicting: bool): bool {
-  for (let tries: u32 = 0; tries < segments; tries++) {
+  for (let tries: u32 = 0; tries < allSegments(); tries++) {
     let header = nextVictim(evicting);
     if (header == 0 && !usesSampling()) {
       // A few paged items, all in active segments, can fill the whole arena. A segment of nodes

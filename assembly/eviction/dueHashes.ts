@@ -37,11 +37,11 @@ export function listDueHashes(at: u32, end: u32, now: f64): bool {
   listLimit = end;
   keys = 0;
   const size = bucketsPerRange();
-  const ranges = (tableBuckets + size - 1) / size;
+  const ranges = (tableBuckets() + size - 1) / size;
   for (let work: u32 = 0; nextRange < ranges && work < STEP_BUCKETS && keys < STEP_KEYS;) {
     const range = nextRange++;
     if (!takeDueRange(range)) continue;
-    const to = min<u32>((range + 1) * size, tableBuckets);
+    const to = min<u32>((range + 1) * size, tableBuckets());
     prefetchItems(range * size, to);
     for (let n = range * size; n < to; n++) visitChain(tableAt + n * BUCKET_BYTES, range);
     work += size;

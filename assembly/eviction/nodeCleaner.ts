@@ -11,7 +11,9 @@
  * one takes a pass over that run, so one more pass then moves all that the segment has of it.
  */
 import { COUNTER_EVICTED_FORCED, COUNTER_NODES_MOVED, count, countBy } from "../base/counters";
-import { L_COMMITTED_DRAFT, L_REMOVING, laneBlock, segmentBytes, segments } from "../base/layout";
+import {
+  L_COMMITTED_DRAFT, L_REMOVING, allSegments, laneBlock, segmentBytes,
+} from "../base/layout";
 import { MOVE_SEGMENTS, filledBytes } from "../memory/allocator";
 import { draftHash } from "../memory/hash";
 import { isRemovable } from "../memory/itemStatus";
@@ -72,7 +74,7 @@ export function findNodeVictim(scope: u32): u32 {
   const canMove = freeHint() >= MOVE_SEGMENTS;
   let victim: u32 = 0;
   let lowest = u32.MAX_VALUE;
-  for (let n: u32 = 0; n < segments && lowest != 0; n++) {
+  for (let n: u32 = 0; n < allSegments() && lowest != 0; n++) {
     const header = segmentHeader(n);
     const word = segmentWord(header);
     if (!isNodePool(wordPool(word)) || wordState(word) != SEGMENT_SEALED) continue;
@@ -224,7 +226,7 @@ function reapBelow(node: u32): void {
 export function recoverNodes(n: u32): void {
   reapTree(atomic.xchg<u32>(laneBlock(n), 0, L_COMMITTED_DRAFT));
   reapTree(load<u32>(laneBlock(n), L_REMOVING));
-  for (let segment: u32 = 0; segment < segments; segment++) {
+  for (let segment: u32 = 0; segment < allSegments(); segment++) {
     const header = segmentHeader(segment);
     const word = segmentWord(header);
     if (!isFilledBy(word, n) || !isNodePool(wordPool(word))) continue;

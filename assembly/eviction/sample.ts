@@ -53,7 +53,7 @@ export function sample(): u32 {
   let seen: u32 = 0;
   let reclaimed: u32 = 0;
   for (let n: u32 = 0; n < CHAINS_MAX && seen < wanted; n++) {
-    const found = onlyValues(collectChain(tableAt + randomBelow(tableBuckets) * BUCKET_BYTES));
+    const found = onlyValues(collectChain(tableAt + randomBelow(tableBuckets()) * BUCKET_BYTES));
     if (found == 0) continue;
     const from = randomBelow(found);
     const limit = min<u32>(found, wanted - seen);

@@ -14,7 +14,7 @@ import {
 } from "../base/counters";
 import {
   BUCKET_BYTES, H_CLEAR_COUNT, H_CLEAR_VERSION, H_SWEEP_CURSOR, H_SWEPT_CLEARS, LINES_PER_BUCKET,
-  segmentBytes, segments, tableAt, tableBuckets,
+  segmentBytes, tableAt, tableBuckets, usableSegments,
 } from "../base/layout";
 import { refreshReadOnlyStatus } from "../base/readOnly";
 import { TYPE_EXPIRING_HASH } from "../base/wire";
@@ -149,8 +149,8 @@ export function sweepDue(now: f64, first: u32, count: u32): void {
     earliestExpiry = u64.MAX_VALUE;
     pin();
     readClearVersion();
-    const from = min<u32>(range * bucketsPerRange(), tableBuckets);
-    sweepBuckets(from, min<u32>(from + bucketsPerRange(), tableBuckets), true);
+    const from = min<u32>(range * bucketsPerRange(), tableBuckets());
+    sweepBuckets(from, min<u32>(from + bucketsPerRange(), tableBuckets()), true);
     // This includes the removed items, so one that another thread has just moved is not missed.
     if (earliestExpiry != u64.MAX_VALUE) lowerDueTime(range, earliestExpiry + 1);
   }
@@ -163,7 +163,7 @@ export function sweepDue(now: f64, first: u32, count: u32): void {
  */
 function sweepBlock(blocks: u32, leaveTombstones: bool): u32 {
   const from = atomic.add<u32>(H_SWEEP_CURSOR, 1) % blocks * BLOCK_BUCKETS;
-  return sweepBuckets(from, min<u32>(from + BLOCK_BUCKETS, tableBuckets), leaveTombstones);
+  return sweepBuckets(from, min<u32>(from + BLOCK_BUCKETS, tableBuckets()), leaveTombstones);
 }
 
 function sweepBuckets(from: u32, to: u32, leaveTombstones: bool): u32 {
@@ -178,7 +178,7 @@ function sweepBuckets(from: u32, to: u32, leaveTombstones: bool): u32 {
 /** Sweeps in proportion to the bytes allocated. The caller must be pinned. */
 export function sweepIncrementally(allocated: u32): void {
   const blocks = tableBlocks();
-  const blockCost = u64(segments) * segmentBytes * PASS_EIGHTHS;
+  const blockCost = u64(usableSegments()) * segmentBytes * PASS_EIGHTHS;
   debt += u64(allocated) * blocks * (eager ? PASSES_EAGER : PASSES_LAZY);
   if (debt < blockCost) return;
   let swept: u32 = 0;
@@ -220,7 +220,7 @@ export function beginQuotaSweep(database: u32): bool {
     clearedBlocksLeft = blocks;
   }
   if (nowMs != quotaRefilledMs) {
-    quotaBlocksPerMs = u32(QUOTA_WORK_PER_MS * blocks / (countItems() + tableBuckets)) + 1;
+    quotaBlocksPerMs = u32(QUOTA_WORK_PER_MS * blocks / (countItems() + tableBuckets())) + 1;
     const added = min<u64>(nowMs - quotaRefilledMs, QUOTA_SAVED_MS) * quotaBlocksPerMs;
     const capacity = min<u64>(QUOTA_SAVED_MS * quotaBlocksPerMs, blocks);
     quotaTokens = u32(min<u64>(added + quotaTokens, capacity));
@@ -252,7 +252,7 @@ export function clearQuotaSweepPause(): void {
 
 @inline
 function tableBlocks(): u32 {
-  return (tableBuckets + BLOCK_BUCKETS - 1) / BLOCK_BUCKETS;
+  return (tableBuckets() + BLOCK_BUCKETS - 1) / BLOCK_BUCKETS;
 }
 
 export function prefetchItems(from: u32, to: u32): void {
@@ -314,7 +314,7 @@ export function changeCount(): u32 {
 
 /** The number of cache lines in the base table: one full pass of `sweep`. */
 export function sweepLines(): u32 {
-  return tableBuckets * LINES_PER_BUCKET;
+  return tableBuckets() * LINES_PER_BUCKET;
 }
 
 /**

@@ -19,7 +19,7 @@
  *   victim   0 key u64 | 8 word u64 | 16 header u32 | 20 zero
  */
 import {
-  L_VICTIMS, lane, laneAt, lanes, segmentBytes, segments, tierMinBytes,
+  L_VICTIMS, allSegments, lane, laneAt, lanes, segmentBytes, tierMinBytes, usableSegments,
 } from "../base/layout";
 import { usesSampling } from "../base/policyKind";
 import { removableUntil } from "../memory/expiryHorizon";
@@ -104,7 +104,7 @@ function listAt(list: u32): u32 {
 
 export function resetVictims(): void {
   next = end = 0;
-  scanPosition = lane * segments / lanes;
+  scanPosition = lane * allSegments() / lanes;
   deadBytesNeeded = 0;
   hasManyDeadSegments = false;
 }
@@ -138,14 +138,14 @@ export function isNextVictimDead(): bool {
 
 /** Scans all segments once, or until enough fully dead ones are found. */
 function scanSegments(): void {
-  const limit = max<u32>(1, min<u32>(VICTIMS, segments / SEGMENTS_PER_VICTIM));
+  const limit = max<u32>(1, min<u32>(VICTIMS, usableSegments() / SEGMENTS_PER_VICTIM));
   smallSegments = mainSegments = stubSegments = tombstoneSegments = 0;
   deadBytes = tombstoneBytes = 0;
   for (let list: u32 = 0; list < VICTIM_LISTS; list++) clearList(listAt(list));
   const last = listAt(LIST_ALIVE) + (limit - 1) * VICTIM_BYTES;
-  for (let i: u32 = 0; i < segments && load<u64>(last) != 0; i++) {
+  for (let i: u32 = 0; i < allSegments() && load<u64>(last) != 0; i++) {
     const header = segmentHeader(scanPosition);
-    if (++scanPosition >= segments) scanPosition = 0;
+    if (++scanPosition >= allSegments()) scanPosition = 0;
     const word = segmentWord(header);
     const state = wordState(word);
     if (state != SEGMENT_SEALED && state != SEGMENT_ACTIVE) continue;
@@ -231,7 +231,7 @@ function choose(evicting: bool): bool {
   if (selectFrom(LIST_ALIVE, MODE_DEAD, 0)) return true;
   setCorrelatedPeriod(smallSegments, mainSegments);
   if (!evicting && selectNodes(NODES_DUE)) return true;
-  const percent = u64(segments) * segmentBytes / 100;
+  const percent = u64(usableSegments()) * segmentBytes / 100;
   const limit = percent * (usesSampling() ? DEAD_PERCENT_SAMPLING : DEAD_PERCENT_MAX);
   const liveBytesMax = segmentBytes - segmentBytes / 100 * SEGMENT_DEAD_PERCENT_MIN;
   if (deadBytes > limit && !evicting && selectFrom(LIST_ALIVE, MODE_COMPACT, liveBytesMax)) {
@@ -272,8 +272,8 @@ function selectExpired(bytes: u64): bool {
 
 /** Selects the oldest stub segment if stubs exceed their share of memory, or the tier's limit. */
 function selectExcessStubs(): bool {
-  if (stubSegments <= segments / EARLY_SEAL_SHARE) sealStubsEarly();
-  const isOverShare = stubSegments * 100 > segments * STUB_SHARE_PERCENT;
+  if (stubSegments <= usableSegments() / EARLY_SEAL_SHARE) sealStubsEarly();
+  const isOverShare = stubSegments * 100 > usableSegments() * STUB_SHARE_PERCENT;
   if (!isOverShare && !tierIsFull()) return false;
   while (!selectFrom(LIST_STUB, isOverShare ? MODE_POLICY : MODE_TRIM, KEY_MAX)) {
     if (!sealCursor(CURSOR_COMPACT_STUB) && !sealCursor(CURSOR_STUB)) return false;

@@ -3,15 +3,15 @@
  * gauge, so they add up even while other lanes write.
  */
 import {
-  BUCKET_BYTES, H_GAUGES, H_MIN_STORE_BYTES, H_STORE_BYTES, pageShift, segmentBytes, segments,
-  tableBuckets,
+  BUCKET_BYTES, H_GAUGES, H_MIN_STORE_BYTES, H_STORE_BYTES, H_WANTED_BUCKETS, H_WANTED_SEGMENTS,
+  allSegments, pageShift, segmentBytes, tableBuckets, usableSegments,
 } from "../base/layout";
 import { filledBytes } from "../memory/allocator";
 import { freePagesIn } from "../memory/pages";
 import {
   POOL_SMALL, POOL_STUB, SEGMENT_ACTIVE, SEGMENT_FREE, SEGMENT_KEPT, SEGMENT_OVERFLOW,
-  SEGMENT_PAGES, SEGMENT_RETIRED, isNodePool, segmentDead, segmentHeader, segmentWord, wordPool,
-  wordState,
+  SEGMENT_PAGES, SEGMENT_RELEASED, SEGMENT_RETIRED, isNodePool, segmentDead, segmentHeader,
+  segmentWord, wordPool, wordState,
 } from "../memory/segment";
 import { overflowCount } from "../table/overflow";
 import { ghostBytes } from "../policy/ghost";
@@ -65,12 +65,12 @@ function put(gauge: u32, n: u64): void {
  */
 export function collectGauges(): u32 {
   // These come first, so that a segment that they take meanwhile is not also counted as free.
-  put(GAUGE_TABLE_BYTES, u64(tableBuckets) * BUCKET_BYTES + overflowCount() * BUCKET_BYTES);
+  put(GAUGE_TABLE_BYTES, u64(tableBuckets()) * BUCKET_BYTES + overflowCount() * BUCKET_BYTES);
   put(GAUGE_GHOST_BYTES, ghostBytes());
   free = small = main = stubs = nodes = overflow = pages = 0;
   itemBytes = pageBytes = nodeBytes = stubBytes = deadBytes = slackBytes = freeBytes = 0;
-  for (let n: u32 = 0; n < segments; n++) countSegment(n);
-  put(GAUGE_SEGMENTS, segments);
+  for (let n: u32 = 0; n < allSegments(); n++) countSegment(n);
+  put(GAUGE_SEGMENTS, usableSegments());
   put(GAUGE_SEGMENTS_FREE, free);
   put(GAUGE_SEGMENTS_SMALL, small);
   put(GAUGE_SEGMENTS_MAIN, main);
@@ -79,7 +79,7 @@ export function collectGauges(): u32 {
   put(GAUGE_SEGMENTS_STUBS, stubs);
   put(GAUGE_SEGMENTS_NODES, nodes);
   put(GAUGE_SEGMENT_BYTES, segmentBytes);
-  put(GAUGE_STORE_BYTES, load<u32>(H_STORE_BYTES));
+  put(GAUGE_STORE_BYTES, load<u32>(H_STORE_BYTES) + excessBytes());
   put(GAUGE_MIN_STORE_BYTES, load<u32>(H_MIN_STORE_BYTES));
   put(GAUGE_ITEM_BYTES, itemBytes);
   put(GAUGE_PAGE_BYTES, pageBytes);
@@ -91,6 +91,13 @@ export function collectGauges(): u32 {
   return H_GAUGES;
 }
 
+/** What an arena that shrinks has yet to release. */
+function excessBytes(): u32 {
+  const excessSegments = max<i32>(usableSegments() - load<u32>(H_WANTED_SEGMENTS), 0);
+  const excessBuckets = max<i32>(tableBuckets() - load<u32>(H_WANTED_BUCKETS), 0);
+  return excessSegments * segmentBytes + excessBuckets * BUCKET_BYTES;
+}
+
 function countSegment(n: u32): void {
   const header = segmentHeader(n);
   const word = segmentWord(header);
@@ -99,6 +106,8 @@ function countSegment(n: u32): void {
     case SEGMENT_RETIRED:
       free++;
       freeBytes += segmentBytes;
+      break;
+    case SEGMENT_RELEASED:
       break;
     case SEGMENT_KEPT:
       deadBytes += segmentBytes;

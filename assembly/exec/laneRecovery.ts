@@ -6,7 +6,7 @@
 import { DATABASES } from "../base/database";
 import {
   H_LANES_ATTACHED, L_ATTACHED, L_COMMITTED_DRAFT, L_DECIDED, L_EDITED, L_EPOCH, L_INSERTING,
-  PAGES_PER_SEGMENT, lane, laneBlock, pageShift, segments,
+  PAGES_PER_SEGMENT, allSegments, lane, laneBlock, pageShift,
 } from "../base/layout";
 import { isAtCursor, resumeCursors, sealLane } from "../memory/allocator";
 import { UNPINNED, advanceEpoch, isLanePinned, pin, unpin, unpinLane } from "../memory/epoch";
@@ -17,7 +17,7 @@ import {
   itemKeyLength, itemState,
 } from "../memory/item";
 import {
-  PAGE_LIST_HEADER, PAGE_OWNED, PAGE_RETIRED, PAGE_STATE_SHIFT, PAGE_TAKEN, pagedLength, pagesFor,
+  PAGE_LIST_HEADER, PAGE_RETIRED, PAGE_STATE_SHIFT, PAGE_TAKEN, ownedWord, pagedLength, pagesFor,
   wordsOf,
 } from "../memory/pages";
 import { endFreeingStep } from "../memory/removedTrees";
@@ -90,7 +90,7 @@ function recover(n: u32, now: f64, keepsCommit: bool, keepsSegments: bool): bool
   if (keepsSegments) resumeCursors();
   else sealLane(n);
   abandonCleaning(n);
-  for (let s: u32 = 0; s < segments; s++) releaseSegment(segmentHeader(s), n);
+  for (let s: u32 = 0; s < allSegments(); s++) releaseSegment(segmentHeader(s), n);
   unpinLane(n);
   recoverWaiters(n);
   if (atomic.xchg<u32>(laneBlock(n), 0, L_ATTACHED) != 0) atomic.sub<u32>(H_LANES_ATTACHED, 1);
@@ -152,7 +152,7 @@ function isPageReferenced(page: u32, item: u32): bool {
  * item may have been in the table, so other threads may be reading or retiring them.
  */
 export function recoverPages(n: u32): void {
-  for (let segment: u32 = 0; segment < segments; segment++) {
+  for (let segment: u32 = 0; segment < allSegments(); segment++) {
     const words = wordsOf(segment);
     for (let page: u32 = 0; page < PAGES_PER_SEGMENT; page++) {
       const at = words + page * 8;
@@ -160,7 +160,7 @@ export function recoverPages(n: u32): void {
       if (word >> PAGE_STATE_SHIFT != PAGE_TAKEN || (u32(word >> 32) & 0xff) != n) continue;
       const item = u32(word & 0x7fffffff) << 1;
       const offset = segmentBase(segmentHeader(segment)) + (page << pageShift);
-      const resolved = isPageReferenced(offset, item) ? PAGE_OWNED << PAGE_STATE_SHIFT
+      const resolved = isPageReferenced(offset, item) ? ownedWord(item)
         : (PAGE_RETIRED << PAGE_STATE_SHIFT) | advanceEpoch();
       atomic.cmpxchg<u64>(at, word, resolved);
     }

@@ -17,7 +17,8 @@
  */
 import { countItems } from "../base/counters";
 import {
-  BUCKET_BYTES, H_MOVING, H_SHRINK_CHAINS, lane, segmentBytes, segments, tableAt, tableBuckets,
+  BUCKET_BYTES, H_MOVING, H_SHRINK_CHAINS, allSegments, isRehashing, lane, segmentBytes, tableAt,
+  tableBuckets,
 } from "../base/layout";
 import { isGateHeldBy } from "../memory/exclusiveSection";
 import {
@@ -48,12 +49,13 @@ let workLeft: i32 = 0;
 /** Whether a pass is under way, or would free memory. */
 export function needsShrink(): bool {
   if (atomic.load<u32>(H_SHRINK_CHAINS) != 0) return true;
+  if (isRehashing()) return false;
   return isTableOversized() || isGhostOversized(countResident());
 }
 
 function isTableOversized(): bool {
   if (overflowCount() * BUCKET_BYTES < u64(segmentBytes / 2)) return false;
-  return countItems() * SPARSE_SHARE < (overflowCount() + tableBuckets) * ENTRIES_PER_BUCKET;
+  return countItems() * SPARSE_SHARE < (overflowCount() + tableBuckets()) * ENTRIES_PER_BUCKET;
 }
 
 /**
@@ -62,34 +64,38 @@ function isTableOversized(): bool {
  */
 export function shrink(work: i32): bool {
   assert(isGateHeldBy(lane));
-  if (atomic.load<u32>(H_SHRINK_CHAINS) == 0) beginPass();
+  if (atomic.load<u32>(H_SHRINK_CHAINS) == 0) {
+    markOverflowsObsolete();
+    atomic.store<u32>(H_SHRINK_CHAINS, tableBuckets());
+  }
   let chains = atomic.load<u32>(H_SHRINK_CHAINS);
   let hasMemory = true;
   for (workLeft = work; workLeft > 0 && chains != 0; chains--) {
-    hasMemory = shrinkChain(tableAt + (tableBuckets - chains) * BUCKET_BYTES);
+    hasMemory = shrinkChain(tableAt + (tableBuckets() - chains) * BUCKET_BYTES);
     if (!hasMemory) break;
   }
-  if (chains == 0) finishPass();
+  if (chains == 0) retireObsoleteOverflows();
   atomic.store<u32>(H_SHRINK_CHAINS, chains);
   return hasMemory;
 }
 
-function beginPass(): void {
+/** Begins a pass. */
+export function markOverflowsObsolete(): void {
   abandonGhostSegments();
   abandonOverflows();
   const obsolete = wordOf(SEGMENT_OVERFLOW, 0, POOL_MAIN, STAMP_OBSOLETE);
-  for (let n: u32 = 0; n < segments; n++) {
+  for (let n: u32 = 0; n < allSegments(); n++) {
     const header = segmentHeader(n);
     if (wordState(segmentWord(header)) == SEGMENT_OVERFLOW) atomic.store<u64>(header, obsolete);
   }
-  atomic.store<u32>(H_SHRINK_CHAINS, tableBuckets);
 }
 
-function finishPass(): void {
+/** Finishes a pass. */
+export function retireObsoleteOverflows(): void {
   // Only candidates keep the offsets of entries from one batch to the next.
   resetAllCandidates();
   forgetAbandonedOverflows();
-  for (let n: u32 = 0; n < segments; n++) {
+  for (let n: u32 = 0; n < allSegments(); n++) {
     const word = segmentWord(segmentHeader(n));
     if (wordState(word) != SEGMENT_OVERFLOW || wordStamp(word) != STAMP_OBSOLETE) continue;
     retireSegment(segmentHeader(n));
@@ -131,6 +137,11 @@ function freeEntry(home: u32): u32 {
       if (loadEntry(at) == 0) return at;
     }
   }
+  return linkOverflow(home);
+}
+
+/** Links a new bucket behind `home`, and returns it; 0 without memory. */
+export function linkOverflow(home: u32): u32 {
   // Without the table's limit, or a pass that writers have overtaken could never finish.
   const fresh = newOverflow(false);
   if (fresh == 0) return 0;

@@ -16,7 +16,7 @@
  */
 import {
   H_HAS_TREES, H_LANES_ATTACHED, L_CURSORS, L_FILLED, enforcedQuotas, lane, laneAt, laneBlock,
-  segmentBytes, segmentShift, segments, tierMinBytes,
+  segmentBytes, segmentShift, tierMinBytes, usableSegments,
 } from "../base/layout";
 import {
   NEVER_EXPIRES, POOL_BRANCH, POOL_LEAF, POOL_MAIN, POOL_SMALL, POOL_STUB, POOL_TOMBSTONE,
@@ -52,7 +52,7 @@ export const MOVE_SEGMENTS: u32 = 3;
  */
 @inline
 export function pagedBytesMax(): u32 {
-  return max<u32>(2, min<u32>(32, segments / 32)) << segmentShift;
+  return max<u32>(2, min<u32>(32, usableSegments() / 32)) << segmentShift;
 }
 
 /** Whether paged values have filled a segment since the last `sealFull`. */

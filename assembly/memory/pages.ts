@@ -10,7 +10,7 @@
  *   +-----+------------------------------------+
  *   | 0 0 | free                               |
  *   | 0 1 | lane (8) at 32 | header item >> 1  |  taken: the lane is writing the value
- *   | 1 0 | 0                                  |  owned: listed by the item in the table
+ *   | 1 0 | upper half of the item's hash      |  owned: listed by the item in the table
  *   | 1 1 | epoch                              |  retired: free once the epoch is safe
  *   +-----+------------------------------------+
  *
@@ -20,11 +20,12 @@
  */
 import { shouldInjectFault } from "../base/faultInjection";
 import {
-  H_PAGE_BYTES_MAIN, H_PAGE_BYTES_SMALL, PAGES_PER_SEGMENT, lane, pageBytes, pageShift, pageWordsAt,
-  segments,
+  H_PAGE_BYTES_MAIN, H_PAGE_BYTES_SMALL, PAGES_PER_SEGMENT, allSegments, lane, pageBytes, pageShift,
+  pageWordsAt,
 } from "../base/layout";
 import { survivorReserve } from "./allocator";
 import { advanceEpoch, safeEpoch } from "./epoch";
+import { hashOfItem } from "./hash";
 import { itemInlineAt, itemInlineLength } from "./item";
 import {
   POOL_MAIN, POOL_SMALL, SEGMENT_CLEANING, SEGMENT_PAGES, claimSegment, retireSegment, segmentBase,
@@ -68,9 +69,14 @@ function takenWord(item: u32): u64 {
   return (PAGE_TAKEN << PAGE_STATE_SHIFT) | (u64(lane) << 32) | u64(item >> 1);
 }
 
+/** The hash leads `pageCompaction.ts` from a page to its item. */
+export function ownedWord(item: u32): u64 {
+  return (PAGE_OWNED << PAGE_STATE_SHIFT) | (hashOfItem(item) >> 32);
+}
+
 /** The word of the page at offset `page`. */
 @inline
-function wordOfPage(page: u32): u32 {
+export function wordOfPage(page: u32): u32 {
   return pageWordsAt + ((page - segmentBase(segmentHeader(0))) >> pageShift) * 8;
 }
 
@@ -95,11 +101,11 @@ export function takePages(item: u32, listAt: u32, length: u32): bool {
 }
 
 /** Takes up to `wanted` free pages from existing page segments. */
-function takeFrom(item: u32, listAt: u32, wanted: u32): u32 {
+export function takeFrom(item: u32, listAt: u32, wanted: u32): u32 {
   const safe = safeEpoch();
   let taken: u32 = 0;
-  for (let i: u32 = 0; i < segments && taken < wanted; i++) {
-    const segment = (hint + i) % segments;
+  for (let i: u32 = 0; i < allSegments() && taken < wanted; i++) {
+    const segment = (hint + i) % allSegments();
     if (wordState(segmentWord(segmentHeader(segment))) != SEGMENT_PAGES) continue;
     taken += takeInSegment(segment, item, listAt + (taken << 2), wanted - taken, safe);
     if (taken == wanted) hint = segment;
@@ -145,16 +151,18 @@ export function chargePool(pool: u32, bytes: i64): void {
 }
 
 /**
- * Transfers the listed pages from the lane that took them to the item in the table. Called after
+ * Transfers the pages of an item in the table from the lane that took them. Called after
  * publishing the item or a copy with the same list. Pages retired in the meantime stay retired.
  */
-export function ownPages(listAt: u32): void {
+export function ownPages(item: u32): void {
+  const listAt = itemInlineAt(item);
+  const owned = ownedWord(item);
   const pages = pagesFor(load<u32>(listAt));
   for (let i: u32 = 0; i < pages; i++) {
     const at = wordOfPage(load<u32>(listAt + PAGE_LIST_HEADER + (i << 2)));
     const word = atomic.load<u64>(at);
     if (word >> PAGE_STATE_SHIFT != PAGE_TAKEN) continue;
-    atomic.cmpxchg<u64>(at, word, PAGE_OWNED << PAGE_STATE_SHIFT);
+    atomic.cmpxchg<u64>(at, word, owned);
   }
 }
 
@@ -226,7 +234,7 @@ export function readPageRange(listAt: u32, offset: u32, bytes: u32, to: u32): vo
 export function closeIdlePageSegments(): u32 {
   const safe = safeEpoch();
   let closed: u32 = 0;
-  for (let segment: u32 = 0; segment < segments; segment++) {
+  for (let segment: u32 = 0; segment < allSegments(); segment++) {
     const header = segmentHeader(segment);
     const word = segmentWord(header);
     if (wordState(word) == SEGMENT_PAGES && isIdle(segment, safe)) {
@@ -239,7 +247,7 @@ export function closeIdlePageSegments(): u32 {
 /** The number of pages that are free, or will be once the epoch advances. */
 export function freePages(): u32 {
   let free: u32 = 0;
-  for (let segment: u32 = 0; segment < segments; segment++) {
+  for (let segment: u32 = 0; segment < allSegments(); segment++) {
     if (wordState(segmentWord(segmentHeader(segment))) != SEGMENT_PAGES) continue;
     free += freePagesIn(segment);
   }

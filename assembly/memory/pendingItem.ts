@@ -4,7 +4,7 @@
  */
 import { copyBytes } from "../base/bytes";
 import {
-  PAGES_PER_SEGMENT, alignUp, pageBytes, pageShift, segmentBytes, segments, tierMinBytes,
+  PAGES_PER_SEGMENT, alignUp, pageBytes, pageShift, segmentBytes, tierMinBytes, usableSegments,
 } from "../base/layout";
 import { STATUS_NO_SPACE, STATUS_OK, STATUS_TOO_LARGE } from "../base/wire";
 import { chargeBudget } from "../base/workBudget";
@@ -41,7 +41,7 @@ export function fitsArena(keyLength: u32, length: u32, renewed: bool = false): u
     return itemBytesFor(keyLength, length, renewed) + locationBytesFor(length) <= segmentBytes
       ? STATUS_OK : STATUS_TOO_LARGE;
   }
-  if (pagesFor(length) > (segments / 2) * PAGES_PER_SEGMENT) return STATUS_NO_SPACE;
+  if (pagesFor(length) > (usableSegments() / 2) * PAGES_PER_SEGMENT) return STATUS_NO_SPACE;
   const bytes = itemBytesFor(keyLength, pageListBytes(length), renewed) + locationBytesFor(length);
   return bytes <= segmentBytes ? STATUS_OK : STATUS_NO_SPACE;
 }

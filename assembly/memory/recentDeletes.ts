@@ -6,7 +6,7 @@
  * memory at any rate of deletes. A tombstone's expiry stands for the time of its delete.
  */
 import {
-  H_DELETES_BYTES, H_DELETES_GENERATION, H_DELETES_HORIZON, segmentBytes, segments,
+  H_DELETES_BYTES, H_DELETES_GENERATION, H_DELETES_HORIZON, segmentBytes, usableSegments,
 } from "../base/layout";
 import { itemBytes, itemExpiryMs, itemKind } from "./item";
 import { isTombstone } from "./itemStatus";
@@ -22,7 +22,7 @@ function isDelete(item: u32): bool {
 
 @inline
 function generationBytes(): u64 {
-  return u64(segmentBytes / GENERATION_SHARE) * segments;
+  return u64(segmentBytes / GENERATION_SHARE) * usableSegments();
 }
 
 /** An upper bound of the bytes of the recent tombstones, if their expiries are in order. */

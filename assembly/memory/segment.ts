@@ -21,6 +21,7 @@
  *   KEPT         age                   any lane, once no snapshot needs its nodes: to RETIRED
  *   RETIRED      epoch at retirement   any lane, once the epoch is safe: as FREE
  *   OVERFLOW     0, or 1 if obsolete   `shrink.ts`: to RETIRED; holds overflow or ghost buckets
+ *   RELEASED     0                     `resize.ts`: from FREE or RETIRED, and to FREE
  *   PAGES        0                     any lane: to CLEANING, when all its pages are free
  *
  * The stamp is part of the compare-and-swapped word, which prevents most ABA cases: a thread that
@@ -31,8 +32,9 @@
 import { COUNTER_SEGMENTS_RECLAIMED, count } from "../base/counters";
 import { shouldInjectFault } from "../base/faultInjection";
 import {
-  H_EPOCH, H_FREE_EXTRA, H_FREE_HINT, H_PRESSURE, H_SEGMENT_SEQUENCE, SEGMENT_HEADER_BYTES, deadAt,
-  lane, lanes, segmentBytes, segmentShift, segments, segmentsAt, storeAt,
+  H_EPOCH, H_FREE_EXTRA, H_FREE_HINT, H_PRESSURE, H_SEGMENT_SEQUENCE, SEGMENT_HEADER_BYTES,
+  allSegments, deadAt, lane, lanes, segmentBytes, segmentShift, segmentsAt, segmentsMax, storeAt,
+  usableSegments,
 } from "../base/layout";
 import { advanceEpoch, safeEpoch } from "./epoch";
 import { SNAPSHOT_IDLE_MS, closeIdleSnapshots, isInSnapshot } from "./snapshot";
@@ -54,6 +56,7 @@ export const SEGMENT_RETIRED: u32 = 4;
 export const SEGMENT_OVERFLOW: u32 = 5;
 export const SEGMENT_PAGES: u32 = 6;
 export const SEGMENT_KEPT: u32 = 7;
+export const SEGMENT_RELEASED: u32 = 8;
 
 export const POOL_SMALL: u32 = 0;
 export const POOL_MAIN: u32 = 1;
@@ -145,7 +148,7 @@ export function segmentUsed(header: u32): u32 {
 /** The offset of lane `n`'s count of bytes that it unlinked from a segment. */
 @inline
 function deadCount(n: u32, header: u32): u32 {
-  return deadAt + ((n * segments + segmentNumber(header)) << 2);
+  return deadAt + ((n * segmentsMax + segmentNumber(header)) << 2);
 }
 
 /**
@@ -183,7 +186,7 @@ export function openedSince(word: u64): u64 {
 }
 
 @inline
-function isFree(word: u64, safe: u64): bool {
+export function isFree(word: u64, safe: u64): bool {
   const state = wordState(word);
   return state == SEGMENT_FREE || (state == SEGMENT_RETIRED && wordStamp(word) < safe);
 }
@@ -238,7 +241,7 @@ export function claimSegment(state: u32, pool: u32, stamp: u64, reserve: u32): u
   let untouched: u32 = 0;
   let last: u32 = 0;
   let lastWord: u64 = 0;
-  for (let n: u32 = 0; n < segments; n++) {
+  for (let n: u32 = 0; n < allSegments(); n++) {
     const header = segmentHeader(n);
     const word = segmentWord(header);
     if (isFree(word, safe)) {
@@ -263,7 +266,7 @@ export function claimSegment(state: u32, pool: u32, stamp: u64, reserve: u32): u
 
 /** Claims any free segment, after losing the race for the preferred one. */
 function claimAny(state: u32, pool: u32, stamp: u64, safe: u64): u32 {
-  for (let n: u32 = 0; n < segments; n++) {
+  for (let n: u32 = 0; n < allSegments(); n++) {
     const header = segmentHeader(n);
     const word = segmentWord(header);
     if (isFree(word, safe) && claim(header, word, state, pool, stamp)) return header;
@@ -300,7 +303,7 @@ export function hasFreeSegments(count: u32): bool {
   foundFreeAt = state;
   foundFree = 0;
   let retired: u32 = 0;
-  for (let n: u32 = 0; n < segments && foundFree < count; n++) {
+  for (let n: u32 = 0; n < allSegments() && foundFree < count; n++) {
     const word = segmentWord(segmentHeader(n));
     if (isFree(word, safe)) foundFree++;
     else if (wordState(word) == SEGMENT_RETIRED) retired++;
@@ -338,7 +341,12 @@ export function extraFree(): u32 {
  */
 export function growFreeReserve(): void {
   claims = 0;
-  atomic.store<u32>(H_FREE_EXTRA, min<u32>(extraFree() * 2 + lanes, segments / EXTRA_FREE_SHARE));
+  setExtraFree(extraFree() * 2 + lanes);
+}
+
+/** Keeps the reserve within its share of the arena. */
+export function setExtraFree(segments: u32): void {
+  atomic.store<u32>(H_FREE_EXTRA, min<u32>(segments, usableSegments() / EXTRA_FREE_SHARE));
 }
 
 function shrinkFreeReserve(): void {
@@ -383,14 +391,14 @@ function keepSegment(header: u32, word: u64, epoch: u64): void {
   atomic.store<u64>(header, wordOf(SEGMENT_KEPT, 0, wordPool(word), wordStamp(word)));
   closeIdleSnapshots(SNAPSHOT_IDLE_MS);
   // Otherwise a cache of trees would evict them all without getting any memory.
-  const isTooMuch = releaseKeptSegments() > segments / KEPT_SHARE;
-  if (isTooMuch && freeHint() < segments / LOW_FREE_SHARE) revokeSnapshots();
+  const isTooMuch = releaseKeptSegments() > usableSegments() / KEPT_SHARE;
+  if (isTooMuch && freeHint() < usableSegments() / LOW_FREE_SHARE) revokeSnapshots();
 }
 
 /** Retires the segments that no snapshot needs any more. Returns the number of the others. */
 export function releaseKeptSegments(): u32 {
   let kept: u32 = 0;
-  for (let n: u32 = 0; n < segments; n++) {
+  for (let n: u32 = 0; n < allSegments(); n++) {
     const header = segmentHeader(n);
     const word = segmentWord(header);
     if (wordState(word) != SEGMENT_KEPT) continue;

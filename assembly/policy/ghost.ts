@@ -30,7 +30,7 @@
  */
 import {
   GHOST_SEGMENTS_MAX, H_GHOST_CLOCK, H_GHOST_GROWN, H_GHOST_HAND, H_GHOST_SEGMENTS, H_GHOST_SHAPE,
-  L_EVICTED, ghostAt, ghostBuckets, laneAt, policy, segmentBytes, segmentShift, segments,
+  L_EVICTED, ghostAt, ghostBuckets, laneAt, policy, segmentBytes, segmentShift, usableSegments,
 } from "../base/layout";
 import { POLICY_S3FIFO } from "../base/policyKind";
 import {
@@ -266,7 +266,7 @@ function bucketsFor(buckets: u32, window: u32): u32 {
 /** Tries to take another segment; false once the ghost has reached its limit. */
 function growGhost(): bool {
   const grown = atomic.load<u32>(H_GHOST_GROWN);
-  if (grown >= min<u32>(GHOST_SEGMENTS_MAX, segments / SEGMENTS_SHARE)) return false;
+  if (grown >= min<u32>(GHOST_SEGMENTS_MAX, usableSegments() / SEGMENTS_SHARE)) return false;
   const header = claimSegment(SEGMENT_OVERFLOW, POOL_MAIN, 0, SEGMENTS_RESERVE);
   if (header == 0) return true;
   const base = segmentBase(header);

@@ -79,12 +79,12 @@ function decayed(policyState: u32): u32 {
 /** Advances the hand in proportion to the requests served. */
 export function lfuAge(requests: u32): void {
   const round = ROUND_PER_ITEM_TENTHS * max<u64>(countResident(), 1) / 10;
-  debt += u64(requests) * tableBuckets;
+  debt += u64(requests) * tableBuckets();
   for (let n: u32 = 0; n < BUCKETS_MAX && debt >= round; n++) {
     debt -= round;
-    ageChain(atomic.add<u32>(H_LFU_HAND, 1) % tableBuckets);
+    ageChain(atomic.add<u32>(H_LFU_HAND, 1) % tableBuckets());
   }
-  if (debt > round * tableBuckets) debt = 0;
+  if (debt > round * tableBuckets()) debt = 0;
 }
 
 /** Ages the items of chain `n`. Items of other chains in a shared overflow bucket are skipped. */

@@ -16,7 +16,9 @@
  * Caffeine's window is an LRU list. Here an item that was hit is instead copied to the window's
  * tail (CLOCK), which is equivalent within the noise of the hill climber.
  */
-import { H_SEGMENT_SEQUENCE, L_FILLED, laneAt, laneBlock, lanes, segments } from "../base/layout";
+import {
+  H_SEGMENT_SEQUENCE, L_FILLED, allSegments, laneAt, laneBlock, lanes,
+} from "../base/layout";
 import {
   CURSOR_COMPACT_SMALL, CURSOR_SMALL, cursorCommitted, cursorSegment, survivorReserve,
 } from "../memory/allocator";
@@ -130,7 +132,7 @@ function chooseSegment(): bool {
 /** Chooses the oldest sealed segment of the small pool. */
 function chooseSealed(): bool {
   let oldest = u64.MAX_VALUE;
-  for (let n: u32 = 0; n < segments; n++) {
+  for (let n: u32 = 0; n < allSegments(); n++) {
     const header = segmentHeader(n);
     const word = segmentWord(header);
     if (wordState(word) != SEGMENT_SEALED || wordPool(word) != POOL_SMALL) continue;

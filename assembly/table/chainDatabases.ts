@@ -20,8 +20,8 @@
  */
 import { DATABASES } from "../base/database";
 import {
-  BUCKET_BYTES, LINE_BYTES, L_REVIVING, alignUp, lane, laneAt, laneBlock, lanes, tableAt,
-  tableBuckets, tableEnd,
+  BUCKET_BYTES, LINE_BYTES, L_REVIVING, alignUp, countsAt, lane, laneAt, laneBlock, lanes, tableAt,
+  tableBuckets,
 } from "../base/layout";
 import { itemDatabase } from "../memory/item";
 import { isTombstone } from "../memory/itemStatus";
@@ -42,7 +42,7 @@ export function groupCountsBytes(buckets: u32): u32 {
 
 @inline
 function countAt(home: u32, database: u32): u32 {
-  return tableEnd + (home - tableAt) / (GROUP_BUCKETS * BUCKET_BYTES) * DATABASES + database;
+  return countsAt + (home - tableAt) / (GROUP_BUCKETS * BUCKET_BYTES) * DATABASES + database;
 }
 
 @inline
@@ -63,13 +63,13 @@ export function hasDatabase(home: u32, database: u32): bool {
 
 /** The first chain from number `n` on that may have a key of the database, or `tableBuckets`. */
 export function nextChainOf(database: u32, n: u32): u32 {
-  for (; n < tableBuckets; indexReads++) {
+  for (; n < tableBuckets(); indexReads++) {
     const home = tableAt + n * BUCKET_BYTES;
     if (atomic.load<u8>(countAt(home, database)) == 0) n = alignUp(n + 1, GROUP_BUCKETS);
     else if (hasDatabase(home, database)) return n;
     else n++;
   }
-  return tableBuckets;
+  return tableBuckets();
 }
 
 /** Indexes an item whose tentative entry is in the chain at `home`. Must precede its commit. */
@@ -116,6 +116,14 @@ export function pruneDatabases(home: u32): void {
   for (; absent != 0; absent &= absent - 1) {
     const before = atomic.sub<u8>(countAt(home, ctz(absent)), 1);
     assert(before != 0);
+  }
+}
+
+/** Clears all bits of a chain. Requires the exclusive section. */
+export function forgetDatabases(home: u32): void {
+  const word = atomic.xchg<u32>(home + BUCKET_DATABASES, 0);
+  for (let bits = word & DATABASES_MASK; bits != 0; bits &= bits - 1) {
+    atomic.sub<u8>(countAt(home, ctz(bits)), 1);
   }
 }
 

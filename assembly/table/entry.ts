@@ -88,7 +88,7 @@ function accountSpecialInsert(item: u32, samePages: bool): void {
   if (!isIndirect(item)) return;
   countBy(COUNTER_BYTES_ADDED, extraBytes(item));
   if (!samePages || isTree(item)) chargePool(poolOfItem(item), i64(indirectBytes(item)));
-  if (isPaged(item)) ownPages(itemInlineAt(item));
+  if (isPaged(item)) ownPages(item);
 }
 
 /**
@@ -258,7 +258,7 @@ export function moveEntry(at: u32, entry: u64, hash: u64, copy: u32): bool {
     joinRegion(policyState);
     leaveRegion(old);
   }
-  if (isPaged(copy)) ownPages(itemInlineAt(copy));
+  if (isPaged(copy)) ownPages(copy);
   addDead(segmentOfItem(old), itemBytes(old));
   return true;
 }

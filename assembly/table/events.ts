@@ -8,7 +8,7 @@
  * at the items, so one of the two sees the other.
  */
 import { databaseOf, prefixLength } from "../base/database";
-import { H_EVENT_CLASSES, H_WORKSPACES_AT, tableBuckets } from "../base/layout";
+import { H_EVENT_CLASSES, H_WORKSPACES_AT, chainOf, tableBuckets } from "../base/layout";
 import { itemExpiryMs, itemKeyAt, itemKeyLength } from "../memory/item";
 import { isCleared, isExpired, isTombstone } from "../memory/itemStatus";
 import { isDraft } from "../memory/treeNode";
@@ -69,12 +69,16 @@ function raiseRemoval(item: u32): void {
 }
 
 export function bucketsPerRange(): u32 {
-  return (tableBuckets + EXPIRY_RANGES - 1) / EXPIRY_RANGES;
+  return (tableBuckets() + EXPIRY_RANGES - 1) / EXPIRY_RANGES;
 }
 
 /** The offset of the Unix ms at which a range is due. */
 export function dueTimeAt(range: u32): u32 {
   return load<u32>(H_WORKSPACES_AT) - ((EXPIRY_RANGES - range) << 3);
+}
+
+export function makeAllDue(): void {
+  memory.fill(dueTimeAt(0), 0, EXPIRY_RANGES << 3);
 }
 
 export function lowerDueTime(range: u32, timeMs: u64): void {
@@ -88,6 +92,5 @@ export function lowerDueTime(range: u32, timeMs: u64): void {
 @inline
 export function indexExpiry(hash: u64, item: u32): void {
   if (!hasEvents(EVENTS_EXPIRED) || itemExpiryMs(item) == 0) return;
-  const bucket = u32(((hash >> 32) * u64(tableBuckets)) >> 32);
-  lowerDueTime(bucket / bucketsPerRange(), itemExpiryMs(item));
+  lowerDueTime(chainOf(hash >> 32) / bucketsPerRange(), itemExpiryMs(item));
 }

@@ -2,8 +2,8 @@
 import { COUNTER_BYTES_ADDED, COUNTER_BYTES_REMOVED, countItems, countNet } from "../base/counters";
 import { shouldInjectFault } from "../base/faultInjection";
 import {
-  BUCKET_BYTES, H_OBSOLETE_OVERFLOWS, H_OVERFLOWS, H_OVERFLOW_BUMP, L_SPARE_BUCKET, laneAt,
-  laneBlock, lanes, segmentBytes, segments, tableAt, tableBuckets, tableEnd,
+  BUCKET_BYTES, H_OBSOLETE_OVERFLOWS, H_OVERFLOWS, H_OVERFLOW_BUMP, H_WANTED_BUCKETS,
+  L_SPARE_BUCKET, laneAt, laneBlock, lanes, segmentBytes, tableAt, tableBuckets, usableSegments,
 } from "../base/layout";
 import { segmentOfItem } from "../memory/item";
 import {
@@ -75,7 +75,7 @@ export function forgetAbandonedOverflows(): void {
 /** Replaces the full overflow segment. Returns true if this or another thread did. */
 function growOverflow(full: u64, isLimited: bool): bool {
   const bytes = (overflowCount() - atomic.load<u64>(H_OBSOLETE_OVERFLOWS)) * BUCKET_BYTES;
-  if (isLimited && bytes >= u64(segments / OVERFLOW_SHARE) * segmentBytes) return false;
+  if (isLimited && bytes >= u64(usableSegments() / OVERFLOW_SHARE) * segmentBytes) return false;
   const header = claimSegment(SEGMENT_OVERFLOW, POOL_MAIN, 0, OVERFLOW_RESERVE);
   if (header == 0) return atomic.load<u64>(H_OVERFLOW_BUMP) != full;
   if (atomic.cmpxchg<u64>(H_OVERFLOW_BUMP, full, u64(header) << 32) == full) return true;
@@ -115,8 +115,8 @@ export function growChain(home: u32): bool {
  */
 function sharers(): u32 {
   const itemBytes = countNet(COUNTER_BYTES_ADDED, COUNTER_BYTES_REMOVED) / (countItems() + 1);
-  const fitting = f64(u64(segments) * segmentBytes / (itemBytes + OVERHEAD_BYTES));
-  const beyond = max<f64>(fitting / tableBuckets - SPILL_FROM, 1);
+  const fitting = f64(u64(usableSegments()) * segmentBytes / (itemBytes + OVERHEAD_BYTES));
+  const beyond = max<f64>(fitting / load<u32>(H_WANTED_BUCKETS) - SPILL_FROM, 1);
   return max<u32>(1, min<u32>(SHARERS_MAX, u32(SPILL_SHARED / (beyond * beyond))));
 }
 
@@ -124,7 +124,7 @@ function sharers(): u32 {
 function neighboursOverflow(home: u32): u32 {
   const span = sharers() * BUCKET_BYTES;
   const from = home - (home - tableAt) % span;
-  const to = min<u32>(from + span, tableEnd);
+  const to = min<u32>(from + span, tableAt + tableBuckets() * BUCKET_BYTES);
   for (let bucket = from; bucket < to; bucket += BUCKET_BYTES) {
     let last = bucket;
     for (let next = overflowOf(last); next != 0; next = overflowOf(last)) last = next;

@@ -23,7 +23,7 @@
  *
  * The link is the offset of an overflow bucket, or 0, in a u32. `chainDatabases.ts` uses the other
  * half of its word. New overflow buckets are linked at the front.
- * Outside the exclusive section (`shrink.ts`), buckets are never unlinked and entries never move.
+ * Only the exclusive section (`shrink.ts`, `rehash.ts`) unlinks buckets and moves entries.
  * So a chain can be walked while it grows, and all threads agree on which of two pending entries
  * comes first.
  *
@@ -33,7 +33,7 @@
  * At normal load a private overflow bucket would be almost empty, so adjacent chains share their
  * first one (`overflow.ts`).
  */
-import { LINE_BYTES, tableAt, tableBuckets } from "../base/layout";
+import { LINE_BYTES, chainOf, tableAt } from "../base/layout";
 import { hashOfItem } from "../memory/hash";
 import { ITEM_ALIGN, STATE_DEAD, STATE_LIVE, itemHasKey, itemState } from "../memory/item";
 import { isDraft } from "../memory/treeNode";
@@ -59,7 +59,7 @@ export let freeAt: u32 = 0;
 /** The key's bucket: the upper half of its hash picks it. */
 @inline
 export function bucketOf(hash: u64): u32 {
-  return tableAt + (u32(((hash >> 32) * u64(tableBuckets)) >> 32) << BUCKET_SHIFT);
+  return tableAt + (chainOf(hash >> 32) << BUCKET_SHIFT);
 }
 
 @inline

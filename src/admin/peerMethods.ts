@@ -32,7 +32,7 @@ export interface PeerMethods {
     args: { readonly change: SettingsChange; readonly origin: Origin };
     result: { readonly refusal: string; readonly isSaved?: boolean };
   };
-  /** See `RunningSettings.unconfigured`. It also has `notify-keyspace-events` if set at run time. */
+  /** See `RunningSettings.unconfigured`. It adds `notify-keyspace-events` if set at run time. */
   unsavedSettings: { args: null; result: Readonly<Record<string, string>> };
   keyPage: { args: NodePageRequest; result: NodePage };
   scanSource: { args: null; result: ScanSource };

@@ -46,6 +46,8 @@ type SettingsRpc = Pick<PeerRpc, 'serve' | 'call'>;
 const EVENTS = 'notify-keyspace-events';
 /** A link may come up later than gossip reports its peer. */
 const COMPARE_RETRY_MS = 1_000;
+/** A peer syncs its disk before it responds. The command line waits for 5 s. */
+const CHANGE_TIMEOUT_MS = 4_000;
 const EXPECTED = 'expected {"settings": {NAME: VALUE, …}}, and optionally "node"';
 
 /** Throws `StatusError` for a request that no node would accept. */
@@ -160,7 +162,7 @@ export class SettingsAdmin {
   /** Without a quota for a database, this node would evict the keys that its peers protect. */
   async #adoptQuota(peer: string, quota: string): Promise<void> {
     const own = this.#current.overrides.quota;
-    if (this.#current.isConfigured('quota') || (own && this.#changed.has('quota'))) return;
+    if (this.#current.configured.quotas || (own && this.#changed.has('quota'))) return;
     if (!isSuperset(databasesOf(quota), databasesOf(own))) return;
     const { refusal } = await this.#changeHere({ quota }, UNKNOWN_ORIGIN);
     if (!refusal) this.#deps.log.info({ peer, quota }, 'adopted the run-time quotas of a peer');
@@ -185,7 +187,7 @@ export class SettingsAdmin {
       return { node, outcome: 'down', reason: 'the node is down, and was not asked' };
     const response = isSelf
       ? await this.#changeHere(change, origin)
-      : await this.#rpc?.call(node, 'changeSettings', { change, origin });
+      : await this.#rpc?.call(node, 'changeSettings', { change, origin }, CHANGE_TIMEOUT_MS);
     if (response === undefined)
       return { node, outcome: 'unknown', reason: 'the node did not respond, and may have changed' };
     const { refusal, isSaved } = response;

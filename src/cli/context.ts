@@ -16,6 +16,8 @@ export interface RunningNode {
   readonly protocolPorts?: Config['protocolPorts'];
   /** Number of I/O threads; 0 if the main thread serves. */
   readonly threads: number;
+  /** The process is killed if `close` takes longer. */
+  readonly shutdownTimeoutMs: number;
   /** Resolves when the node fails fatally, after it has logged the cause. */
   readonly failure: Promise<Error>;
   /** Resolves when the node has been decommissioned. */

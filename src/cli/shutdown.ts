@@ -48,8 +48,6 @@ export interface Service {
   readonly start: () => Promise<RunningNode>;
   /** Reads the configuration again, for a reload. */
   readonly load: () => Config;
-  /** The process is killed if closing the node takes longer. */
-  readonly timeoutMs: number;
   /** Tells the user about the shutdown at once, even if the node's log is off or stuck. */
   readonly notify: (node: RunningNode, level: 'info' | 'error', message: string) => void;
 }
@@ -89,7 +87,7 @@ export function onShutdownSignal(listener: (signal: Signal) => void): () => void
 
 /** Closes the node, and kills the process if that takes too long. */
 async function close(node: RunningNode, service: Service, context: Context): Promise<void> {
-  const watchdog = systemTimers.after(service.timeoutMs, () => {
+  const watchdog = systemTimers.after(node.shutdownTimeoutMs, () => {
     service.notify(node, 'error', 'shutdown timed out: exiting immediately');
     exitBySignal('SIGKILL', context);
   });

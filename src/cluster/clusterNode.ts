@@ -9,6 +9,7 @@
 
 import { ALL_DATABASES } from '../base/databases.js';
 import { runTask } from '../base/task.js';
+import type { ProcessBudget } from '../config/config.js';
 import type { SendRequest } from '../pipeline/scan.js';
 import type { SharedState } from '../pipeline/sharedState.js';
 import { followingOf } from '../topology/topology.js';
@@ -106,6 +107,8 @@ export interface ClusterOptions
   readonly strong?: StrongState | undefined;
   /** Whether the node has a state folder by now. */
   readonly hasStateFolder?: (() => boolean) | undefined;
+  /** The budget changes with the node's memory. By default, it is that of `config`. */
+  readonly budget?: (() => ProcessBudget) | undefined;
   /** Simulations replace the shares of the process budget with these. */
   readonly limits?: OutboxLimits | undefined;
   readonly hintMemoryBytes?: number | undefined;
@@ -115,7 +118,7 @@ export interface ClusterOptions
 
 /** The dependencies that the parts share. Each picks its own. */
 function contextOf({ gossip }: Network, options: ClusterOptions) {
-  const { config, runtime, view, clusterState, strong } = options;
+  const { config, runtime, view, clusterState, strong, budget = () => config.budget } = options;
   const { store, lane, pipeline, forwarder, sharedState } = options.thread;
   const sendLocal: SendRequest = (request, callback) => pipeline.callLocal(request, callback);
   const callLocalFrame: CallLocalFrame = (frame, done) => pipeline.callLocalFrame(frame, done);
@@ -135,8 +138,8 @@ function contextOf({ gossip }: Network, options: ClusterOptions) {
     rpc: gossip.rpc,
     adminRpc: new AdminRpc(gossip.rpc),
     failureTimeoutMs: config.cluster.failureTimeoutMs,
-    limits: options.limits ?? sharedOutboxLimits(config.budget.replicationBytes, view),
-    hintMemoryBytes: options.hintMemoryBytes ?? config.budget.hintBytes,
+    limits: options.limits ?? sharedOutboxLimits(() => budget().replicationBytes, view),
+    hintMemoryBytes: () => options.hintMemoryBytes ?? budget().hintBytes,
     topologyVersion: () => sharedState.minTopologyVersion,
     minThreadGeneration: () => sharedState.minViewGeneration,
     holdsStrongKeys: () => strong?.holdsKeys === true,

@@ -99,7 +99,7 @@ export interface DataPlaneDeps
   readonly forwarder: Forwarder;
   readonly callLocalFrame: CallLocalFrame;
   /** The hints' share of the process budget. */
-  readonly hintMemoryBytes: number;
+  readonly hintMemoryBytes: () => number;
   /** Absent without remote clusters. */
   readonly createRemotes?: ((parts: ReplicationParts) => RemoteClusters) | undefined;
   readonly onHousekeeping: () => void;
@@ -141,7 +141,12 @@ export class DataPlane {
       clocks: this.clocks,
     });
     if (this.remotes !== undefined) store.expectRemoteWrites();
-    const limits = { ...HINT_LIMITS, memoryBytes: deps.hintMemoryBytes };
+    const limits = {
+      ...HINT_LIMITS,
+      get memoryBytes() {
+        return deps.hintMemoryBytes();
+      },
+    };
     const hintStore = new HintStore({ ...deps, limits, location: deps.hints });
     const lostWrites = new LostWrites(deps);
     this.repairs = this.#createRepairs(hintStore.hints, lostWrites);

@@ -303,13 +303,27 @@ function toConfig(values: Values, budget: ProcessBudget): Omit<Config, 'settings
   };
 }
 
+/** The budget of a running node, whose limit, threads and buffers are fixed. */
+function budgetOf(values: Values, limitBytes: number): ProcessBudget {
+  return planMemory(
+    { cores: 1, memoryBytes: limitBytes },
+    {
+      memoryBytes: values.memory,
+      maxValueBytes: values['max-value'],
+      threads: values.threads,
+      hasDataLog: needsDataLog(values),
+      hasHitRatioCurve: values['hit-ratio-curve'],
+    },
+  ).budget;
+}
+
 /** Checks the rules between the settings, and reads no file. Throws `InputError`. */
-export function configOf(settings: readonly EffectiveSetting[], budget: ProcessBudget): Config {
+export function configOf(settings: readonly EffectiveSetting[], limitBytes: number): Config {
   const entries = settings.map(({ name, value }) => [name, value]);
   // Every setting is present and has passed the schema that `Values` is derived from.
   const values = Object.fromEntries(entries) as Values;
-  mapAll(RULES, (rule) => rule(values, budget.limitBytes));
-  return { ...toConfig(values, budget), settings };
+  mapAll(RULES, (rule) => rule(values, limitBytes));
+  return { ...toConfig(values, budgetOf(values, limitBytes)), settings };
 }
 
 /** Loads and validates the configuration. Throws one `InputError` with all of its problems. */

@@ -10,13 +10,15 @@
  * The lanes are planned for `max-value`. A larger value from a log, a peer or a backup touches
  * further pages of their buffers, which come from the part of the rest that has no share.
  */
+
+import { InputError } from '../base/errors.js';
 import {
   DEFAULT_MAX_VALUE_BYTES,
   largeStagingBytes,
   maxFrameBytes,
   WORKSPACE_BYTES,
 } from '../base/frameLimit.js';
-import { formatSize, GIB, MIB } from '../base/sizes.js';
+import { formatSize, formatSizeExactly, GIB, MIB } from '../base/sizes.js';
 import {
   type Config,
   feedBytes,
@@ -145,6 +147,23 @@ export function planMemory(machine: Machine, settings: BudgetSettings = {}) {
       hintBytes: share('hints'),
     } satisfies ProcessBudget,
   };
+}
+
+/**
+ * Throws `InputError` if `next` has more memory than the limit allows. The configured size only
+ * gets a warning, so a node may always return to it.
+ */
+export function checkGrowth(next: Config, allowedBytes: number): void {
+  const { limitBytes, requiredBytes } = next.budget;
+  if (requiredBytes <= limitBytes || next.memoryBytes <= allowedBytes) return;
+  const maxBytes = Math.max(
+    allowedBytes,
+    floorToMib(next.memoryBytes + limitBytes - requiredBytes),
+  );
+  throw new InputError(
+    `memory ${formatSize(next.memoryBytes)} does not fit in the memory limit of ` +
+      `${formatSize(floorToMib(limitBytes))}: at most ${formatSizeExactly(maxBytes)} does`,
+  );
 }
 
 /** The heap for the objects of one request, and the part of the large staging area that it may use.

@@ -1,5 +1,5 @@
 /** Reads the configuration, token and key files named by the user. */
-import { readFileSync, statSync } from 'node:fs';
+import { existsSync, readFileSync, statSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { codeOf, InputError, messageOf } from '../base/errors.js';
 
@@ -28,6 +28,11 @@ export function readFile(path: string, description: string): string {
   const text = readVerbatim(path, description);
   if (!text.includes('\0')) return text.replace(/\r\n?/g, '\n');
   throw new InputError(`the ${description} ${path} is UTF-16 or binary; save it as UTF-8`);
+}
+
+/** Like `readFile`, but returns undefined if there is no such file. */
+export function readFileIfPresent(path: string, description: string): string | undefined {
+  return existsSync(path) ? readFile(path, description) : undefined;
 }
 
 /** For a secret, in which every character but a byte order mark counts. Throws `InputError`. */

@@ -91,9 +91,9 @@ export class RunningSettings {
     return new RunningSettings(this.config, this.#loaded);
   }
 
-  /** Whether the configuration, as it was last loaded, has a value for the setting. */
-  isConfigured(name: SettingName): boolean {
-    return find(this.#loaded, name).value !== undefined;
+  /** The configuration as it was last loaded. */
+  get configured(): Config {
+    return this.#loaded;
   }
 
   /** Throws `InputError`. */
@@ -109,9 +109,12 @@ export class RunningSettings {
    * safety setting has gone from the file, as it has from one that is still being written.
    */
   withReloaded(loaded: Config): RunningSettings {
-    for (const name of SAFETY_SETTINGS) {
+    // A return of `memory` to its default could evict most keys.
+    for (const name of [...SAFETY_SETTINGS, 'memory'] as const) {
       const { origin, value } = find(loaded, name);
-      if (origin.kind !== 'default' || value === find(this.#loaded, name).value) continue;
+      const before = find(this.#loaded, name);
+      if (origin.kind !== 'default' || before.origin.kind === 'default' || value === before.value)
+        continue;
       throw new InputError(
         `${name} is no longer in the file, which may be incomplete. To return to the default, ` +
           `write ${name}: "${formatValue(find(loaded, name)) || NONE}".`,
@@ -129,8 +132,8 @@ export class RunningSettings {
   ): RunningSettings {
     const { config } = this;
     const settings = settingsOf(config).map((it) => choose(it) ?? find(loaded, it.name));
-    const before = configOf(settingsOf(config), config.budget);
-    const after = configOf(settings, config.budget);
+    const before = configOf(settingsOf(config), config.budget.limitBytes);
+    const after = configOf(settings, config.budget.limitBytes);
     // The other fields stay: the program that started the node may have replaced some.
     const changed = (Object.keys({ ...before, ...after }) as (keyof Config)[])
       .filter((field) => !isDeepStrictEqual(before[field], after[field]))

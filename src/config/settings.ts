@@ -102,6 +102,7 @@ const store = {
   memory: sizeSetting(MIB, 512 * GIB, {
     defaultValue: (plan) => plan.memoryBytes,
     help: 'memory for items; by default a quarter of memory-limit, at most 1gb',
+    isDynamic: true,
   }),
   'memory-limit': sizeSetting(128 * MIB, 65_536 * GIB, {
     defaultValue: (plan) => plan.budget.limitBytes,

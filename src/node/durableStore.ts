@@ -18,7 +18,8 @@ import { type Jobs, openJobs } from '../persistence/jobs.js';
 import { laneCount, storeOptions } from '../persistence/storeOptions.js';
 import type { TlsCredentials } from '../security/tlsFiles.js';
 import { type LoadingServer, openLoadingServer } from '../server/listeners/loadingServer.js';
-import { Store } from '../store/store.js';
+import { sizeArenas } from '../store/sizing.js';
+import { Store, type StoreOptions } from '../store/store.js';
 import { openRaftStorage } from '../strong/openRaftStorage.js';
 import type { FileStorage } from '../strong/storage.js';
 import { readLoggedDatabases, saveLoggedDatabases } from './stateFolder.js';
@@ -108,8 +109,26 @@ function openWithoutLog(folder: string, config: Config, log: Logger) {
   }
 }
 
-function createStore({ cluster }: Config, options: Parameters<typeof Store.create>[0]): Store {
-  const store = Store.create(options);
+/**
+ * Reserves addresses for growing to the memory limit, and arenas for returning to the configured
+ * size. A system that counts addresses as memory gets a store that can only shrink.
+ */
+function createGrowableStore({ budget, configured }: Config, options: StoreOptions): Store {
+  const memoryBytes = Math.max(options.memoryBytes, configured?.memoryBytes ?? 0);
+  const arenas = sizeArenas({ ...options, memoryBytes }).length;
+  const maxMemoryBytes =
+    process.platform === 'win32' ? 0 : Math.max(memoryBytes, budget.limitBytes);
+  try {
+    return Store.create({ ...options, arenas, maxMemoryBytes });
+  } catch (error) {
+    if (error instanceof RangeError) return Store.create(options);
+    throw error;
+  }
+}
+
+function createStore(config: Config, options: StoreOptions): Store {
+  const { cluster } = config;
+  const store = createGrowableStore(config, options);
   // A member gets its share of the load at once. A single node stays small while it is empty.
   if (cluster.join.length > 0 || cluster.joinFile || cluster.discovery || cluster.expectsPeers)
     for (const arena of store.arenas) arena.prefaultTable();

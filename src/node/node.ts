@@ -28,7 +28,7 @@ import { RPC_TOPICS } from '../cluster/transport/rpc.js';
 import { bindHost, checkProtectedMode } from '../config/bindAddress.js';
 import type { Config, PortProtocol, ProtocolPorts } from '../config/config.js';
 import { openFilesMax } from '../config/machine.js';
-import { eventRingBytes } from '../config/processBudget.js';
+import { checkGrowth, eventRingBytes } from '../config/processBudget.js';
 import { withSavedSettings } from '../config/savedSettings.js';
 import { shutdownTimeoutMs } from '../config/shutdownTimes.js';
 import { checkPlaintext } from '../config/tlsSettings.js';
@@ -88,6 +88,8 @@ export interface Node {
   readonly gossipPort: number;
   /** The number of I/O threads, or 0 if the main thread serves all connections. */
   readonly threads: number;
+  /** How long `close` may take, which depends on the current memory. */
+  readonly shutdownTimeoutMs: number;
   /** Resolves on a fatal error, which has already been logged. Call `close` afterwards. */
   readonly failure: Promise<Error>;
   /** Resolves when the node has been decommissioned. Call `close` afterwards. */
@@ -300,6 +302,10 @@ class RunningNode implements Node {
     return this.#parts.logging.node;
   }
 
+  get shutdownTimeoutMs(): number {
+    return shutdownTimeoutMs(this.#settings.current.config);
+  }
+
   get protocolPorts(): ProtocolPorts {
     return this.#ports?.bound ?? {};
   }
@@ -358,9 +364,12 @@ class RunningNode implements Node {
     const { store, security, dataLog } = this.#parts;
     const { quotas = [] } = next;
     const hasNewQuotas = !isDeepStrictEqual(next.quotas, previous.quotas);
+    const hasNewSize = next.memoryBytes !== previous.memoryBytes;
     // The steps that can fail come first.
+    const { configured } = this.#settings.current;
+    checkGrowth(next, Math.max(previous.memoryBytes, configured.memoryBytes));
     if (hasNewQuotas) checkLogged(this.#config, next);
-    if (hasNewQuotas) store.checkQuotas(quotas);
+    if (hasNewQuotas || hasNewSize) store.checkSize(next.memoryBytes, quotas);
     if (previous.fsync === 'always' && next.fsync !== 'always')
       this.#cluster?.data.repairs.recoveryGate.allowAcksBeforeSync();
     security.configure(next);
@@ -368,13 +377,16 @@ class RunningNode implements Node {
     this.#log.level = next.logLevel;
     this.#events.configure(next.keyspaceEvents);
     if (next.backups !== undefined) this.#backups?.configure(next.backups);
-    if (hasNewQuotas) store.setQuotas(quotas);
+    if (hasNewSize) store.resize(next.memoryBytes);
+    if (hasNewQuotas || hasNewSize) store.setQuotas(quotas);
     if (dataLog !== undefined) dataLog.walState.fsync = next.fsync;
     if (this.#cluster !== undefined) {
       this.#cluster.rebalancer.setRate(next.cluster.migrationBytesPerSecond);
       this.#cluster.splitter.thresholdPercent = next.cluster.rebalancePercent;
     }
-    const limits = limitsOf(next, this.threads, openFilesMax());
+    // The buffers keep their size.
+    const { maxStoredBytes } = this.#config;
+    const limits = limitsOf({ ...next, maxStoredBytes }, this.threads, openFilesMax());
     if (next.maxConnections !== previous.maxConnections)
       checkConnectionLimit(next, limits, this.#log);
     this.#thread.setLimits(limits);
@@ -386,7 +398,8 @@ class RunningNode implements Node {
   }
 
   #createAdminService(): AdminService {
-    const { policy, memoryBytes, maxValueBytes } = this.#config;
+    const { policy, maxValueBytes } = this.#config;
+    const settings = this.#settings;
     const sources = {
       store: this.#parts.store,
       shared: this.#sharedState,
@@ -399,7 +412,9 @@ class RunningNode implements Node {
         listener: this.#parts.factory.name,
         threads: this.threads,
         policy,
-        memoryBytes,
+        get memoryBytes() {
+          return settings.current.config.memoryBytes;
+        },
         maxValueBytes,
         startedMs: systemClock.nowMs(),
       },
@@ -553,6 +568,7 @@ class RunningNode implements Node {
         scanSignals: this.#parts.store.scanSignals,
         isEmpty,
         createRemotes,
+        budget: () => this.#settings.current.config.budget,
       });
       return this.#cluster;
     } catch (error) {
@@ -649,7 +665,7 @@ class RunningNode implements Node {
   async #close(): Promise<void> {
     const { drainMs } = this.#config;
     this.#log.info({ connections: this.#sharedState.connections }, 'stopping');
-    this.#parts.notifier?.stopping(shutdownTimeoutMs(this.#config));
+    this.#parts.notifier?.stopping(this.shutdownTimeoutMs);
     this.#sharedState.state = DRAINING;
     this.#backups?.stop();
     this.#listener?.stop();

@@ -187,7 +187,9 @@ export class ServerThread implements ExchangeHost {
         clock,
         timers,
         random: deps.random,
-        maxBufferedBytes: limits.budget?.forwardingBytes,
+        get maxBufferedBytes() {
+          return limits.budget?.forwardingBytes;
+        },
         makeLink: deps.makeLink,
       });
     this.delivery = this.#createDelivery();

@@ -26,7 +26,7 @@ import {
   type GeometryOptions,
   workspacesAt,
 } from './geometry.js';
-import { adviseHugePages, prefault } from './hugePages.js';
+import { adviseHugePages, HUGE_PAGES_MIN_BYTES, prefault } from './hugePages.js';
 import { Lane } from './lane.js';
 import { NoticeBuffer } from './readNotices.js';
 import { type ArenaStats, readStats } from './stats.js';
@@ -34,6 +34,7 @@ import {
   type CoreBuild,
   createMemory,
   loadCore,
+  PAGE_BYTES,
   type WasmMemory,
   type WasmModule,
 } from './wasm.js';
@@ -132,10 +133,10 @@ export class Arena {
       module: loadCore(options.build ?? 'release'),
       geometry,
     };
-    adviseHugePages(handle.memory, geometry.storeBytes);
     const core = instantiateCore(handle.module, handle.memory);
     format(core, geometry, options);
     const arena = new Arena(handle, core);
+    arena.#adviseHugePages();
     arena.headerWord('H_WORKSPACES_AT')[0] = workspacesAt(geometry);
     arena.headerWord('H_LARGE_STAGING_BYTES')[0] = geometry.largeStagingBytes;
     arena.headerWord('H_STORED_BYTES_MAX')[0] = geometry.maxStoredBytes;
@@ -160,6 +161,51 @@ export class Arena {
 
   get geometry(): ArenaGeometry {
     return this.handle.geometry;
+  }
+
+  /** The size that the arena has, or is approaching. */
+  get storeBytes(): number {
+    return this.#word('H_STORE_BYTES');
+  }
+
+  /** Throws `InputError` unless the arena can have this size, up to its largest, and `quotas`. */
+  checkSize(storeBytes: number, quotas: readonly Quota[]): void {
+    const { segmentsAtSize } = this.#core.functions;
+    const segments = segmentsAtSize(storeBytes);
+    if (segments !== 0) {
+      this.quotas.check(quotas, { storeBytes, segments });
+      return;
+    }
+    let minBytes = Math.ceil(storeBytes / MIB) * MIB;
+    while (segmentsAtSize(minBytes) === 0) minBytes += MIB;
+    throw new InputError(
+      `memory was ${formatSize(this.geometry.storeBytes)} at the start, so it must be at least ` +
+        `${formatSize(minBytes)} until a restart`,
+    );
+  }
+
+  /** Takes a size that has passed `checkSize`. A `Sweeper` on this thread must do the rest. */
+  resize(storeBytes: number): void {
+    const isGrowing = storeBytes > this.storeBytes;
+    this.#core.functions.resize(storeBytes);
+    if (isGrowing) this.#adviseHugePages();
+  }
+
+  #adviseHugePages(): void {
+    const { memory, geometry } = this.handle;
+    if (this.storeBytes < HUGE_PAGES_MIN_BYTES) return;
+    if (geometry.frontPages === geometry.pages && this.storeBytes === geometry.storeBytes) {
+      adviseHugePages(memory, 0, this.storeBytes);
+      return;
+    }
+    const tableBytes = this.#word('H_WANTED_BUCKETS') * this.constant('BUCKET_BYTES');
+    const ghostAt = this.#word('H_GHOST_AT');
+    adviseHugePages(memory, ghostAt, this.#word('H_TABLE_AT') + tableBytes - ghostAt);
+    adviseHugePages(memory, this.#word('H_STORE_AT'), this.#core.functions.contiguousBytes() >>> 0);
+  }
+
+  #word(name: string): number {
+    return this.headerWord(name)[0] ?? 0;
   }
 
   /** Replaces the quotas with others that have passed `quotas.check`. */
@@ -477,6 +523,8 @@ function format(core: Core, geometry: ArenaGeometry, options: ArenaOptions): voi
       key1,
       key2,
       key3,
+      geometry.maxStoreBytes,
+      geometry.frontPages < geometry.pages ? geometry.frontPages * PAGE_BYTES : 0,
     ) >>> 0;
   if (needed === 0) return;
   throw new InputError(

@@ -30,6 +30,11 @@ const NOEVICTION = 1;
 const VOLATILE = 2;
 const CHANGES = 3;
 
+export interface ArenaSize {
+  readonly storeBytes: number;
+  readonly segments: number;
+}
+
 export class ArenaQuotas {
   readonly #core: Core;
   readonly #geometry: ArenaGeometry;
@@ -78,15 +83,20 @@ export class ArenaQuotas {
     const isAbove = (database: number): boolean =>
       databaseBytes(database, 0) > QUOTA_SLACK * this.#quotaBytes(database);
     if (!databasesIn(this.durableDatabases).some(isAbove)) return false;
-    return this.#protectedBytes(this.all) > this.#usableBytes / QUOTA_SLACK;
+    return this.#protectedBytes(this.all) > this.#usableBytes() / QUOTA_SLACK;
   }
 
   #quotaBytes(database: number): number {
     return Atomics.load(this.#words, this.#indexOf('H_QUOTA_BYTES') + database);
   }
 
-  get #usableBytes(): number {
-    const segments = this.#words[this.#indexOf('H_SEGMENTS')] ?? 0;
+  /** The size that the arena has, or is approaching. */
+  get #size(): ArenaSize {
+    const wordOf = (name: string): number => this.#words[this.#indexOf(name)] ?? 0;
+    return { storeBytes: wordOf('H_STORE_BYTES'), segments: wordOf('H_WANTED_SEGMENTS') };
+  }
+
+  #usableBytes({ segments } = this.#size): number {
     const shift = this.#words[this.#indexOf('H_SEGMENT_SHIFT')] ?? 0;
     return (segments - SEGMENTS_PER_LANE * (this.#geometry.lanes + 1)) * 2 ** shift;
   }
@@ -103,10 +113,11 @@ export class ArenaQuotas {
   }
 
   /** Throws `InputError` if the protected items could leave no segment for other writes. */
-  check(quotas: readonly Quota[]): void {
+  check(quotas: readonly Quota[], size = this.#size): void {
     if (quotas.length === 0) return;
-    const { storeBytes, lanes } = this.#geometry;
-    const maxBytes = this.#usableBytes / QUOTA_SLACK;
+    const { storeBytes } = size;
+    const { lanes } = this.#geometry;
+    const maxBytes = this.#usableBytes(size) / QUOTA_SLACK;
     if (quotas.reduce((sum, { bytes }) => sum + bytes, 0) > maxBytes) {
       throw new InputError(
         `memory ${formatSize(storeBytes)} with ${lanes} threads (including the main and data ` +
@@ -115,7 +126,8 @@ export class ArenaQuotas {
       );
     }
     const protectedBytes = this.#protectedBytes(quotas);
-    if (protectedBytes <= Math.max(maxBytes, this.#protectedBytes(this.all))) return;
+    const toleratedBytes = storeBytes < this.#size.storeBytes ? 0 : this.#protectedBytes(this.all);
+    if (protectedBytes <= Math.max(maxBytes, toleratedBytes)) return;
     throw new InputError(
       `with the keys that are above them, the quotas would protect ${formatSize(protectedBytes)} ` +
         `from eviction, but there is room for ${formatSize(maxBytes)}: delete keys first`,
@@ -127,7 +139,7 @@ export class ArenaQuotas {
     const bytesAt = this.#indexOf('H_QUOTA_BYTES');
     const removed = this.all.filter((old) => !quotas.some((it) => it.database === old.database));
     for (const { database, bytes } of quotas) Atomics.store(this.#words, bytesAt + database, bytes);
-    const spare = (QUOTA_SLACK_SHARE * this.#usableBytes) / (this.#protectedBytes(quotas) || 1);
+    const spare = (QUOTA_SLACK_SHARE * this.#usableBytes()) / (this.#protectedBytes(quotas) || 1);
     const floats = new Float32Array(this.#words.buffer);
     floats[this.#indexOf('H_QUOTA_SLACK')] = Math.max(QUOTA_SLACK, spare);
     // The tombstones that a database had before were not counted, and may be any number.

@@ -28,6 +28,8 @@ export interface CoreFunctions {
     key1: number,
     key2: number,
     key3: number,
+    maxStoreBytes: number,
+    behindAt: number,
   ): number;
   /** Binds the instance to a lane, so that it can execute requests. */
   attach(lane: number): void;
@@ -95,6 +97,12 @@ export interface CoreFunctions {
   recoverOwnLane(nowMs: number, keepsSegments: boolean): number;
   redoCommit(database: number): number;
   recoverLane(lane: number, nowMs: number, keepsCommit?: boolean): number;
+  /** See `assembly/exec/resize.ts`. */
+  segmentsAtSize(storeBytes: number): number;
+  resize(storeBytes: number): void;
+  isResizing(): number;
+  resizeStep(nowMs: number, work: number): number;
+  contiguousBytes(): number;
   needsShrink(): number;
   shrink(work: number): number;
   closeGate(): number;

@@ -6,6 +6,7 @@ import type { Lane, StoreLane } from './lane.js';
 
 /** Tens of microseconds, which is how long a running thread takes to finish its batch. */
 const SPINS = 4000;
+const ENTER_ATTEMPTS = 32;
 
 /** `taken`: another lane holds the gate. `closing`: this one does, but others are still inside. */
 export type Entry = 'entered' | 'taken' | 'closing';
@@ -28,6 +29,13 @@ export class ExclusiveSection {
     for (let spins = 0; spins < SPINS; spins++)
       if (this.#lanes.every((lane) => lane.haveLanesLeft())) return 'entered';
     return 'closing';
+  }
+
+  /** For work that can wait. Tries for a millisecond or two, in case a thread is descheduled. */
+  tryEnter(): boolean {
+    let entry = this.enter();
+    for (let n = 1; entry === 'closing' && n < ENTER_ATTEMPTS; n++) entry = this.enter();
+    return entry === 'entered';
   }
 
   leave(): void {

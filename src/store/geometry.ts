@@ -42,6 +42,12 @@ const STATIC_BYTES = 128 * KIB;
 /** Spare space after the buffers. The ring of sampled requests is at its end. */
 const CONTROL_BYTES = 192 * KIB;
 
+/** A lane's block and the version floors, which stay in front when the store moves behind. */
+const LANE_BYTES = 8 * KIB;
+const FLOORS_BYTES = 32 * KIB;
+/** For aligning the segments of such a store, and for the prefetches that read past its end. */
+const SPARE_PAGES = 2;
+
 /** One eviction watermark per slot; allocated only if feeds are enabled. */
 const EVICTION_WATERMARK_BYTES = 8 * SLOTS;
 
@@ -81,16 +87,22 @@ interface BufferSizes {
 /** Sizes of an arena's regions. */
 export interface ArenaGeometry extends Omit<BufferSizes, 'overheadBytes'> {
   readonly lanes: number;
+  /** The size at the arena's creation, and the largest that it can be given. */
   readonly storeBytes: number;
+  readonly maxStoreBytes: number;
   readonly keysOnlyFeeds: boolean;
   /** 0 lets the core choose. */
   readonly segmentBytes: number;
   readonly pages: number;
+  /** The pages up to the end of the control area. If the arena can grow, its store follows them. */
+  readonly frontPages: number;
 }
 
 export interface GeometryOptions {
   /** Memory for items and their index. Lane buffers are allocated in addition. */
   readonly memoryBytes: number;
+  /** Reserves addresses for growing to this size, as far as one arena can. */
+  readonly maxMemoryBytes?: number | undefined;
   /** Maximum number of threads using the arena concurrently. */
   readonly lanes: number;
   /** Maximum value size. Default 16 MiB. */
@@ -116,6 +128,10 @@ export interface GeometryOptions {
 
 function alignUp(bytes: number): number {
   return Math.ceil(bytes / CACHE_LINE_BYTES) * CACHE_LINE_BYTES;
+}
+
+export function storeBytesOf(memoryBytes: number): number {
+  return Math.floor(memoryBytes / CACHE_LINE_BYTES) * CACHE_LINE_BYTES;
 }
 
 /** Rounds a feed size up to a power of two of at least `FEED_BYTES_MIN`; 0 stays 0. */
@@ -162,8 +178,8 @@ function computeBufferSizes({ lanes, ...options }: GeometryOptions): BufferSizes
 }
 
 /** The workspaces and the large staging area come last, before the control area. */
-export function workspacesAt({ pages, lanes, largeStagingBytes }: ArenaGeometry): number {
-  return pages * PAGE_BYTES - CONTROL_BYTES - largeStagingBytes - lanes * WORKSPACE_BYTES;
+export function workspacesAt({ frontPages, lanes, largeStagingBytes }: ArenaGeometry): number {
+  return frontPages * PAGE_BYTES - CONTROL_BYTES - largeStagingBytes - lanes * WORKSPACE_BYTES;
 }
 
 /**
@@ -185,11 +201,18 @@ export function maxStoreBytes(options: GeometryOptions): number {
  */
 export function computeGeometry(options: GeometryOptions): ArenaGeometry {
   const { overheadBytes, ...buffers } = computeBufferSizes(options);
-  const storeBytes = Math.floor(options.memoryBytes / CACHE_LINE_BYTES) * CACHE_LINE_BYTES;
+  const storeBytes = storeBytesOf(options.memoryBytes);
   const pages = Math.ceil((storeBytes + overheadBytes) / PAGE_BYTES);
   if (pages > PAGES_MAX) throwTooLarge(options);
   const { lanes, keysOnlyFeeds = false, segmentBytes = 0 } = options;
-  return { ...buffers, lanes, storeBytes, keysOnlyFeeds, segmentBytes, pages };
+  const common = { ...buffers, lanes, storeBytes, keysOnlyFeeds, segmentBytes };
+  const frontPages = Math.ceil((overheadBytes + lanes * LANE_BYTES + FLOORS_BYTES) / PAGE_BYTES);
+  const wantedPages = Math.ceil((options.maxMemoryBytes ?? 0) / PAGE_BYTES);
+  const storePages = Math.min(wantedPages, PAGES_MAX - frontPages - SPARE_PAGES);
+  const maxStoreBytes = storePages * PAGE_BYTES;
+  if (maxStoreBytes <= storeBytes)
+    return { ...common, maxStoreBytes: storeBytes, pages, frontPages: pages };
+  return { ...common, maxStoreBytes, pages: frontPages + storePages + SPARE_PAGES, frontPages };
 }
 
 function throwTooLarge(options: GeometryOptions): never {

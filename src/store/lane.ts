@@ -561,6 +561,16 @@ export class Lane implements StoreLane {
     return this.#guard(() => this.#core.shrink(work) !== 0);
   }
 
+  /** Whether the arena has yet to reach its size; see `assembly/exec/resize.ts`. */
+  isResizing(): boolean {
+    return this.#core.isResizing() !== 0;
+  }
+
+  /** One step, in the exclusive section. Returns a released segment, or a `RESIZE_…` result. */
+  resizeStep(nowMs: number, work: number): number {
+    return this.#guard(() => this.#core.resizeStep(nowMs, work) >>> 0);
+  }
+
   /** For `ExclusiveSection`. Returns whether this lane holds the gate. */
   closeGate(): boolean {
     return this.#core.closeGate() !== 0;

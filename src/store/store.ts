@@ -15,7 +15,7 @@ import {
 import { InputError, messageOf } from '../base/errors.js';
 import { Futex } from '../base/futex.js';
 import { systemRandom } from '../base/random.js';
-import { formatSize } from '../base/sizes.js';
+import { formatSize, MIB } from '../base/sizes.js';
 import { SLOTS, slotOf } from '../base/slot.js';
 import { sumOf } from '../base/sum.js';
 import { versionTimeMs } from '../base/versionTime.js';
@@ -31,7 +31,7 @@ import { SplitLane } from './arenas/splitLane.js';
 import { stringIn } from './core.js';
 import { EventQueue, EventWriter } from './eventQueue.js';
 import type { FeedConsumer, FeedReader } from './feedReader.js';
-import type { ArenaGeometry } from './geometry.js';
+import { type ArenaGeometry, storeBytesOf } from './geometry.js';
 import type { StoreLane } from './lane.js';
 import { sizeArenas } from './sizing.js';
 import { type ArenaStats, sumStats } from './stats.js';
@@ -79,7 +79,14 @@ export class Store {
     const stubs = Math.ceil((tier?.stubs ?? 0) / shares.length);
     const bytes = tier?.bytes && tier.bytes / shares.length;
     const quotas = divideQuotas(options.quotas ?? [], shares.length);
-    const common = { ...options, hashKey, quotas, tier: tier && { ...tier, bytes, stubs } };
+    const maxMemoryBytes = (options.maxMemoryBytes ?? 0) / shares.length;
+    const common = {
+      ...options,
+      hashKey,
+      quotas,
+      maxMemoryBytes,
+      tier: tier && { ...tier, bytes, stubs },
+    };
     const arenas = shares.map((share) =>
       forOneArena(shares.length, share.memoryBytes, () => Arena.create({ ...common, ...share })),
     );
@@ -170,7 +177,32 @@ export class Store {
 
   /** The memory for items and their tables, in all arenas. */
   get storeBytes(): number {
-    return this.geometry.storeBytes * this.arenas.length;
+    return this.#first.storeBytes * this.arenas.length;
+  }
+
+  /** Throws `InputError` unless `resize` and `setQuotas` may be called with these. */
+  checkSize(memoryBytes: number, quotas: readonly Quota[]): void {
+    const { length } = this.arenas;
+    const arenaBytes = this.#shareOf(memoryBytes);
+    if (arenaBytes > this.geometry.maxStoreBytes) {
+      const maxMib = Math.floor((length * this.geometry.maxStoreBytes) / MIB);
+      throw new InputError(
+        `memory can grow to at most ${maxMib}mb without a restart. Start the node with the new ` +
+          `memory, or with more arenas than ${length}.`,
+      );
+    }
+    const shares = divideQuotas(quotas, length);
+    for (const arena of this.arenas)
+      forOneArena(length, arenaBytes, () => arena.checkSize(arenaBytes, shares));
+  }
+
+  /** See `Arena.resize`. Call `setQuotas` next, because their slack depends on the size. */
+  resize(memoryBytes: number): void {
+    for (const arena of this.arenas) arena.resize(this.#shareOf(memoryBytes));
+  }
+
+  #shareOf(memoryBytes: number): number {
+    return storeBytesOf(Math.floor(memoryBytes / this.arenas.length));
   }
 
   /** The quotas of all arenas together. */
@@ -201,14 +233,6 @@ export class Store {
   /** See `ArenaQuotas.isOvercommitted`. */
   get isOvercommitted(): boolean {
     return this.arenas.some(({ quotas }) => quotas.isOvercommitted);
-  }
-
-  /** Throws `InputError` unless `setQuotas` may be called with these. */
-  checkQuotas(quotas: readonly Quota[]): void {
-    const { length } = this.arenas;
-    const shares = divideQuotas(quotas, length);
-    for (const arena of this.arenas)
-      forOneArena(length, this.geometry.storeBytes, () => arena.quotas.check(shares));
   }
 
   /** See `Arena.setQuotas`. */

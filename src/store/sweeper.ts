@@ -11,6 +11,7 @@
  * When few items remain, the sweeper also shrinks the table and the ghost, one step after each
  * slice. A store is often filled again right after a clear, so a clear wakes the sweeper, which
  * then hurries through a pass. Until its end, the counts of keys include the cleared ones.
+ * After `Store.resize`, it takes the steps of that in the same way.
  */
 
 import { alignedDelayMs } from '../base/alignedTimers.js';
@@ -19,6 +20,7 @@ import type { Futex } from '../base/futex.js';
 import type { Timer, Timers } from '../base/timers.js';
 import { ExclusiveSection } from './exclusiveSection.js';
 import type { Lane, StoreLane } from './lane.js';
+import { resizeSlice } from './resizing.js';
 
 /** Target duration of a pass over the whole table. */
 const PASS_MS = 10_000;
@@ -46,8 +48,6 @@ const STEP_LINES = 256;
 const EAGER_LINES = 16;
 /** The buckets and entries that one step of shrinking visits, each at most one cache miss. */
 const SHRINK_WORK = 4096;
-/** Attempts to enter the exclusive section: a millisecond or two, for a descheduled thread. */
-const ENTER_ATTEMPTS = 32;
 
 /** A small table is swept less often, because waking up costs more than a slice of it. */
 function periodOf(passLines: number): number {
@@ -57,10 +57,8 @@ function periodOf(passLines: number): number {
 /** Runs one step of shrinking an arena. Returns false if it has to be tried again later. */
 export function shrinkStep(lane: Lane, work = SHRINK_WORK): boolean {
   const section = new ExclusiveSection(lane);
-  let entry = section.enter();
-  for (let n = 1; entry === 'closing' && n < ENTER_ATTEMPTS; n++) entry = section.enter();
   // After a trap the gate stays closed, because lane recovery has yet to repair the table.
-  const hasProgressed = entry === 'entered' && lane.shrink(work);
+  const hasProgressed = section.tryEnter() && lane.shrink(work);
   section.leave();
   return hasProgressed;
 }
@@ -75,6 +73,7 @@ export class Sweeper {
   #timer: Timer | undefined;
   #isAfterClear = false;
   #changeCount = 0;
+  #resizes = 0;
   /** The lines to sweep before the next pause. */
   #remainingLines = 0;
   /** The Unix time until which the lines swept since the last change hold no expired item. */
@@ -148,8 +147,19 @@ export class Sweeper {
     if (freeing.length > 0) return HURRIED_PERIOD_MS;
     // Shrinking now would move the entries of cleared items.
     if (this.#isAfterClear) return HURRIED_PERIOD_MS;
+    const resizing = this.#lane.arenaLanes.filter((lane) => lane.isResizing());
+    if (resizing.length > 0) return this.#resize(resizing);
     const oversized = this.#lane.arenaLanes.filter((lane) => lane.needsShrink());
     return oversized.some((lane) => shrinkStep(lane)) ? HURRIED_PERIOD_MS : delayMs;
+  }
+
+  /** The arenas take turns, so that all give their memory back at the same rate. */
+  #resize(lanes: readonly Lane[]): number {
+    // A pass misses the entries that move behind its cursor.
+    this.#nextExpiryMs = 0;
+    const outcome = resizeSlice(lanes[this.#resizes++ % lanes.length] as Lane, this.#clock);
+    if (outcome === 'stuck') return PERIOD_MS;
+    return outcome === 'progressed' ? HURRIED_PERIOD_MS : EAGER_PERIOD_MS;
   }
 
   /** Sweeps unless nothing can have expired. Returns the delay that the sweep needs. */

@@ -136,10 +136,23 @@ it('says whether more memory would help', async () => {
   await expect
     .poll(verdict, { ...WAIT, interval: 1000 })
     .toMatch(/Not so far\. With four times the memory, .* too early to tell whether less/);
-  const sizes = /^\d+\.\d%(Half 192 MiB|Now 384 MiB|Twice 768 MiB|Four times 1.5 GiB)$/;
+  const sizes = /^\d+\.\d%(Now 384 MiB|(Half 192 MiB|Twice 768 MiB|Four times 1.5 GiB)Use)$/;
   await expect
     .poll(() => panel.getByRole('listitem').allTextContents(), WAIT)
     .toEqual(new Array(4).fill(expect.stringMatching(sizes)));
+  await tab.button('Use twice the memory').click();
+  await tab.see('node-2: from 128 MiB to 256 MiB');
+  await tab.button('Apply').click();
+  // A stalled node may respond too late, and the dialog then stays open to say so.
+  await tab.see(/^Changed memory on node-1/);
+  await tab.page.keyboard.press('Escape');
+  await waitFor(async () => {
+    expect((await admin('/v1/diagnostics/config')).match(/"value":"256mb"/g)).toHaveLength(3);
+  });
+  await waitFor(async () => {
+    const reset = await admin('/v1/settings', { settings: { memory: null } });
+    expect(reset.match(/"changed"/g)).toHaveLength(3);
+  });
 });
 
 it('lists each key of the cluster once', async () => {

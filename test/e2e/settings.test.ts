@@ -119,6 +119,10 @@ async function countLines(message: string): Promise<number> {
 /** A value, and observations that are all true with it and all false without. */
 const EFFECTS: Partial<Record<SettingName, readonly [string, () => Promise<boolean[]>]>> = {
   'resp-cross-slot': ['refuse', () => failOnEach('MSET', 'a', 1, 'b', 2)],
+  memory: [
+    '96mb',
+    async () => [(await getJson('/v1/stats')).settings.memory_bytes === 96 * 2 ** 20],
+  ],
   quota: [
     '1=2kb:noeviction',
     () =>
@@ -237,7 +241,8 @@ it("takes Redis' names in CONFIG SET, for an administrator, all or none", async 
   const audited = expect.objectContaining({ user: 'root', action: 'apply_config', settings: own });
   await expect.poll(() => auditLines(a)).toContainEqual(audited);
   for (const [name, value, reason] of [
-    ['maxmemory', '1gb', 'memory cannot change without a restart'],
+    ['maxmemory', '200gb', 'memory'],
+    ['policy', 'lru', 'policy cannot change without a restart'],
     ['databases', '4', 'cannot be changed'],
     ['notify-keyspace-events', 'Em', 'must consist of the letters'],
     ['nosuch', '1', 'Unknown option'],
@@ -272,7 +277,7 @@ it('gives a restarted I/O thread the current settings', async () => {
   expect(await failOnEach('HVALS', 'hash')).not.toContain(false);
 });
 
-it('changes all nodes, names one that lacks the change, and keeps it in a data directory', async () => {
+it('changes all nodes, names one that lacks the change, and saves it on disk', async () => {
   await expect
     .poll(() => cli('set', 'max-work', '7000'))
     .toMatchObject({

@@ -236,7 +236,7 @@ export class ArenaMap {
   #dead(index: number): number {
     let bytes = 0;
     for (let lane = 0; lane < this.#memory.lanes; lane++) {
-      const at = this.header('H_DEAD_AT') + 4 * (lane * this.segmentCount + index);
+      const at = this.header('H_DEAD_AT') + 4 * (lane * this.header('H_SEGMENTS_MAX') + index);
       bytes += this.word(at);
     }
     return bytes;

@@ -108,7 +108,7 @@ class Audit {
       if (!isInMask(bitsOf(bucket), databaseOf(key)))
         this.#problems.push(`a scan would skip "${item.key}"`);
     }
-    const countsAt = tableAt + buckets * bucketBytes;
+    const countsAt = map.header('H_COUNTS_AT');
     const group = map.constant('GROUP_BUCKETS');
     const counts = new Uint8Array(Math.ceil(buckets / group) * DATABASES);
     for (let bucket = 0; bucket < buckets; bucket++) {

@@ -6,7 +6,6 @@ import { formatSizeExactly } from '../../base/sizes.js';
 import { VERSION } from '../../base/version.js';
 import { type Config, PORT_PROTOCOLS } from '../../config/config.js';
 import type { SettingName } from '../../config/settings.js';
-import { shutdownTimeoutMs } from '../../config/shutdownTimes.js';
 import { loadCheckedConfig } from '../checkedConfig.js';
 import { type CliCommand, print, type RunningNode, type Shell, warn } from '../context.js';
 import { EXIT } from '../exitCodes.js';
@@ -142,7 +141,7 @@ async function serve(shell: Shell<SettingFlags>): Promise<void> {
   // Container runtimes and journald mix standard error into the log, so it gets the same format.
   const notify: Service['notify'] = (node, level, msg) =>
     warn(shell, isTextLog(config, shell) ? msg : jsonLogLine(config, node, level, { msg }));
-  await serveUntilSignal({ start, load, timeoutMs: shutdownTimeoutMs(config), notify }, shell);
+  await serveUntilSignal({ start, load, notify }, shell);
 }
 
 export function define(command: CliCommand): void {

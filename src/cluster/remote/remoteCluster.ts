@@ -135,7 +135,10 @@ export class RemoteCluster {
 
   constructor(deps: RemoteClusterDeps) {
     this.#deps = deps;
-    this.#limits = dividedOutboxLimits(deps.queueBytes, () => this.#memberCount);
+    this.#limits = dividedOutboxLimits(
+      () => deps.queueBytes,
+      () => this.#memberCount,
+    );
     this.#warnOfRejection = throttledWarning({ log: deps.log, runtime: deps });
     this.#lastContact = new RemoteContacts(deps);
     this.#gaps = new Gaps(deps, this.#lastContact.contact?.timeMs ?? 0);

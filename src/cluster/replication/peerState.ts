@@ -42,16 +42,19 @@ export const OUTBOX_LIMITS = { window: 4 * 1024 * 1024, capacity: 32 * 1024 * 10
 const MIN_CAPACITY_BYTES = 512 * 1024;
 
 /** Limits that divide `totalBytes` among the peers of the current topology. */
-export function sharedOutboxLimits(totalBytes: number, view: ClusterView): OutboxLimits {
+export function sharedOutboxLimits(totalBytes: () => number, view: ClusterView): OutboxLimits {
   return dividedOutboxLimits(totalBytes, () => (view.topology?.target.members.length ?? 0) - 1);
 }
 
-/** Limits that divide `totalBytes` among a number of senders that may change. */
-export function dividedOutboxLimits(totalBytes: number, countSenders: () => number): OutboxLimits {
+/** Limits that divide `totalBytes` among a number of senders. Both may change. */
+export function dividedOutboxLimits(
+  totalBytes: () => number,
+  countSenders: () => number,
+): OutboxLimits {
   return {
     get capacity() {
       const senders = Math.max(1, countSenders());
-      return Math.min(OUTBOX_LIMITS.capacity, Math.max(MIN_CAPACITY_BYTES, totalBytes / senders));
+      return Math.min(OUTBOX_LIMITS.capacity, Math.max(MIN_CAPACITY_BYTES, totalBytes() / senders));
     },
     get window() {
       return Math.min(OUTBOX_LIMITS.window, this.capacity / 2);

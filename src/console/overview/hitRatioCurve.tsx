@@ -8,6 +8,7 @@ import { useJson } from '../api/resource.js';
 import { formatBytes, formatDuration, plural } from '../format.js';
 import { Card } from '../ui/layout.tsx';
 import { Loaded } from '../ui/states.tsx';
+import { type NodeMemory, ResizeMemory } from './resizeMemory.tsx';
 
 export const STATS_PATH = '/v1/stats';
 const POLL_MS = 5000;
@@ -19,7 +20,7 @@ const SIZE_NAMES: Readonly<Record<number, string>> = {
 };
 
 /** The line passes through the middle of each point's column, on a scale from 0 to 100 %. */
-function Plot({ points }: { points: readonly CurvePoint[] }) {
+function Plot({ points, nodes }: { points: readonly CurvePoint[]; nodes: readonly NodeMemory[] }) {
   const line = points.map(({ hit_ratio }, at) => `${at + 0.5},${1 - hit_ratio}`).join(' ');
   return (
     <div className="curve-plot">
@@ -36,6 +37,15 @@ function Plot({ points }: { points: readonly CurvePoint[] }) {
               </strong>
             </div>
             {SIZE_NAMES[memory_factor]} <small>{formatBytes(memory_bytes)}</small>
+            {memory_factor !== 1 && (
+              <div className="curve-action">
+                <ResizeMemory
+                  name={SIZE_NAMES[memory_factor] ?? ''}
+                  factor={memory_factor}
+                  nodes={nodes}
+                />
+              </div>
+            )}
           </li>
         ))}
       </ol>
@@ -43,7 +53,13 @@ function Plot({ points }: { points: readonly CurvePoint[] }) {
   );
 }
 
-function Answer({ curve, missing }: { curve: HitRatioCurve; missing: readonly string[] }) {
+interface AnswerProps {
+  readonly curve: HitRatioCurve;
+  readonly nodes: readonly NodeMemory[];
+  readonly missing: readonly string[];
+}
+
+function Answer({ curve, nodes, missing }: AnswerProps) {
   const { summary, points, window_ms, sampled_reads } = curve;
   return (
     <div className="curve">
@@ -57,7 +73,7 @@ function Answer({ curve, missing }: { curve: HitRatioCurve; missing: readonly st
           </small>
         )}
       </div>
-      {points.length > 0 && <Plot points={points} />}
+      {points.length > 0 && <Plot points={points} nodes={nodes} />}
     </div>
   );
 }
@@ -73,7 +89,12 @@ export function HitRatioCurvePanel({ node }: { node: string }) {
           const subject = isWhole ? cluster : cluster.nodes.find(({ id }) => id === node);
           if (subject === undefined) return <p>Not known, because this node does not respond.</p>;
           const missing = isWhole ? cluster.unreachable : [];
-          return <Answer curve={subject.hit_ratio_curve} missing={missing} />;
+          const curve = subject.hit_ratio_curve;
+          const members = cluster.nodes
+            .filter(({ id }) => isWhole || id === node)
+            .map(({ id, hit_ratio_curve }) => ({ node: id, bytes: hit_ratio_curve.memory_bytes }));
+          const nodes = members.length > 0 ? members : [{ bytes: curve.memory_bytes }];
+          return <Answer curve={curve} nodes={nodes} missing={missing} />;
         }}
       </Loaded>
     </Card>

@@ -16,7 +16,7 @@ interface ChangeProps {
 }
 
 /** Throws unless every node has changed, so that the dialog stays open and names them. */
-function describe(name: string, { nodes }: SettingsOutcome): string {
+export function describeChange(name: string, { nodes }: SettingsOutcome): string {
   const changed = nodes.filter(({ outcome }) => outcome === 'changed').map(({ node }) => node);
   const summary = `Changed ${name} on ${changed.join(', ') || 'no node'}.`;
   const problems = nodes.flatMap(({ node, reason }) => (reason ? [`${node}: ${reason}.`] : []));
@@ -63,7 +63,7 @@ export function ChangeSetting({ setting, nodes, onChange }: ChangeProps) {
   const run = async (form: FormData): Promise<string> => {
     const settings = { [name]: form.has('reset') ? null : textOf(form, 'value').trim() };
     const body = { settings, node: textOf(form, 'node') || undefined };
-    return describe(name, await postJson<SettingsOutcome>(PATH, body).finally(onChange));
+    return describeChange(name, await postJson<SettingsOutcome>(PATH, body).finally(onChange));
   };
   return (
     <Action

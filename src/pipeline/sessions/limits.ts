@@ -63,10 +63,11 @@ export interface Limits {
   readonly tableBytes?: number;
 }
 
-/** Changes `limits` in place, and keeps the identity of its `work`. */
+/** Changes `limits` in place, and keeps the identity of its `work` and its `budget`. */
 export function updateLimits(limits: Limits, next: Limits): void {
   const work = Object.assign(limits.work ?? {}, next.work);
-  Object.assign(limits, next, limits.work && { work });
+  const budget = Object.assign(limits.budget ?? {}, next.budget);
+  Object.assign(limits, next, limits.work && { work }, limits.budget && { budget });
 }
 
 /** Unread response bytes allowed before the handshake, when all responses are short. */

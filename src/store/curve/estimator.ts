@@ -106,6 +106,9 @@ export class HitRatioEstimator {
   readonly #utilization = new Utilization();
   #simulation: Simulation | undefined;
   #window: Window;
+  #memoryBytes: number;
+  /** The same as the store reports it, which is rounded. */
+  #storeBytes: number;
   #clears: ClearVersions;
   /** Undefined while it is stopped. */
   #timer: Timer | undefined;
@@ -120,6 +123,8 @@ export class HitRatioEstimator {
     this.#store = store;
     this.#options = options;
     this.#deps = deps;
+    this.#memoryBytes = options.memoryBytes;
+    this.#storeBytes = store.storeBytes;
     this.#readers = store.arenas.map((arena) => new SampleReader(arena));
     this.#rate = new SamplingRate(options.memoryBytes / options.itemBytes);
     this.#window = new Window(deps.clock.monotonicMs());
@@ -149,7 +154,8 @@ export class HitRatioEstimator {
   }
 
   curve(): HitRatioCurve {
-    const { memoryBytes } = this.#options;
+    this.#followSize();
+    const memoryBytes = this.#memoryBytes;
     if (this.#timer === undefined) return curveOf('off', memoryBytes);
     const counts = this.#window.total();
     const windowMs = Math.max(1, Math.round(this.#deps.clock.monotonicMs() - counts.startMs));
@@ -224,6 +230,7 @@ export class HitRatioEstimator {
     if (this.#window.isMinuteOver(nowMs)) this.#endMinute(nowMs);
     if (this.#rate.update()) this.#restart();
     this.#followQuotas();
+    this.#followSize();
     return isInUse;
   }
 
@@ -257,7 +264,8 @@ export class HitRatioEstimator {
   }
 
   #createSimulation(): Simulation {
-    const { policy, promotion, memoryBytes } = this.#options;
+    const { policy, promotion } = this.#options;
+    const memoryBytes = this.#memoryBytes;
     const { quotas } = this.#store;
     const { random } = this.#deps;
     this.#simulation = new Simulation({ policy, promotion, memoryBytes, quotas, random });
@@ -289,6 +297,15 @@ export class HitRatioEstimator {
   #endMinute(nowMs: number): void {
     if (hasLostRecords(this.#window.total())) this.#rate.halve();
     this.#window.beginMinute(nowMs, this.#measureFill());
+  }
+
+  /** The hit ratios so far belong to the former size. */
+  #followSize(): void {
+    if (this.#store.storeBytes === this.#storeBytes) return;
+    this.#rate.capacityItems *= this.#store.storeBytes / this.#storeBytes;
+    this.#memoryBytes = this.#storeBytes = this.#store.storeBytes;
+    this.#simulation = undefined;
+    if (this.#timer !== undefined) this.#restart();
   }
 
   #followQuotas(): void {

@@ -1,5 +1,6 @@
 /** Reads an arena's ring of sampled requests. `assembly/memory/keySample.ts` has the layout. */
 import type { Arena } from '../arena.js';
+import { PAGE_BYTES } from '../wasm.js';
 
 /** The core's `SAMPLE_…` constants. */
 export const SAMPLE_EVENT = {
@@ -67,7 +68,8 @@ export class SampleReader {
 
   /** An arena may have only one reader. Nothing is sampled before `setRate`. */
   constructor(arena: Arena) {
-    const words = new Uint32Array(arena.handle.memory.buffer);
+    const frontBytes = arena.geometry.frontPages * PAGE_BYTES;
+    const words = new Uint32Array(arena.handle.memory.buffer, 0, frontBytes / WORD_BYTES);
     const wordOf = (name: string): number => arena.constant(name) / WORD_BYTES;
     const inEachLane = (name: string): number[] =>
       Array.from({ length: arena.geometry.lanes }, (_, lane) => {
@@ -79,7 +81,11 @@ export class SampleReader {
     this.#limitWord = wordOf('H_SAMPLE_LIMIT');
     this.#recordsWord = words.length - this.capacity * RECORD_WORDS;
     this.#headWord = this.#recordsWord - wordOf('LINE_BYTES');
-    this.#bytes = Buffer.from(words.buffer, this.#recordsWord * WORD_BYTES);
+    this.#bytes = Buffer.from(
+      words.buffer,
+      this.#recordsWord * WORD_BYTES,
+      this.capacity * RECORD_WORDS * WORD_BYTES,
+    );
     this.#pickLimitWord = wordOf('H_PICK_LIMIT');
     this.#counterWords = {
       hits: inEachLane('L_SAMPLE_HITS'),

@@ -6,6 +6,7 @@ import { SettingsAdmin } from '../../../src/admin/settingsAdmin.js';
 import type { Config } from '../../../src/config/config.js';
 import type { Flags } from '../../../src/config/layers.js';
 import { configFromFlags } from '../../../src/config/load.js';
+import { checkGrowth } from '../../../src/config/processBudget.js';
 import { DYNAMIC_SETTINGS } from '../../../src/config/runningSettings.js';
 import { withSavedSettings } from '../../../src/config/savedSettings.js';
 import { getSetting } from '../../../src/config/settings.js';
@@ -91,6 +92,18 @@ test.each(['', '[]', '{"policy": "lru"}', '{"fsync": "x"}'])('saved %j stops a s
   expect(() => start({ dataDir })).toThrow('Correct that file, or delete it');
 });
 
+test('the queues get what a change of memory leaves, up to the memory limit', async () => {
+  const flags = { 'memory-limit': '1gb', threads: 1 };
+  const { admin, set } = start(flags);
+  await set({ memory: '512mb' });
+  expect(admin.current.config.budget).toEqual(
+    configFromFlags({ ...flags, memory: '512mb' }).budget,
+  );
+  checkGrowth(admin.current.config, 0);
+  await set({ memory: '1gb' });
+  expect(() => checkGrowth(admin.current.config, 0)).toThrow(/limit of 1gb: at most 6\d\dmb/);
+});
+
 test('concurrent changes build on each other, but not on one that failed', async () => {
   const { admin, set, apply } = start();
   apply.mockRejectedValueOnce(new Error('no room'));
@@ -124,7 +137,8 @@ test('a reload keeps values from run time, and names those that need a restart',
 
 test.each<[string, Flags]>([
   ['is invalid', { policy: 'none' }],
-  ['fits only after a restart', { memory: '1gb', quota: '1=100mb' }],
+  ['fits only after a restart', { dataDir: 'data', fsync: 'always' }],
+  ['has lost its memory', { memory: undefined }],
 ])('a reload that %s changes nothing', async (_, flags) => {
   const { admin, reload, log } = start();
   const before = admin.current;

@@ -128,7 +128,7 @@ function open(
     clusterClear: new ClusterClear({ ...shared, store: rig.store, lane: rig.lane, log: QUIET }),
     isEmpty: true,
     limits: OUTBOX_LIMITS,
-    hintMemoryBytes: 64 * MIB,
+    hintMemoryBytes: () => 64 * MIB,
     propose: ignore,
     hasUnsavedTopology: () => false,
     migrationRate: () => MIB,

@@ -232,7 +232,7 @@ describe('quotas', () => {
       [10 * KIB, 0],
     ] as const) {
       const quotas: Quota[] = [{ database: 1, bytes, mode: 'noeviction' }];
-      first.store.checkQuotas(quotas);
+      first.store.checkSize(first.store.storeBytes, quotas);
       first.store.setQuotas(quotas);
       expect(Store.attach(first.store.handle).quotas).toEqual(quotas);
       expect([fill(first, `b${bytes}`), fill(second, `c${bytes}`)]).toEqual([accepted, accepted]);
@@ -253,8 +253,10 @@ describe('quotas', () => {
       { database: 1, bytes: KIB, mode },
       { database: 2, bytes: 2 * MIB, mode: 'noeviction' },
     ];
-    expect(() => rig.store.checkQuotas(quotasOf('noeviction'))).toThrow('delete keys first');
-    rig.store.checkQuotas(quotasOf('volatile'));
+    expect(() => rig.store.checkSize(rig.store.storeBytes, quotasOf('noeviction'))).toThrow(
+      'delete keys first',
+    );
+    rig.store.checkSize(rig.store.storeBytes, quotasOf('volatile'));
     rig.store.setQuotas(quotasOf('volatile'));
     expect([flood(2), flood(0)]).toEqual([[STATUS.OK, overQuota(2)], [STATUS.OK]]);
     expect(rig.store.stats().databases[2]?.evicted).toBe(0);
