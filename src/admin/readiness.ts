@@ -116,6 +116,8 @@ export function recoveryReason(
   if (cluster.topology !== undefined && cluster.selfIndex < 0)
     return 'this node has been removed from its cluster';
   if (isReceiving(cluster)) return RECEIVING_REASON;
+  if (progress.durable.isStarting && !cluster.isDemoted && !cluster.isInMinority)
+    return 'the durable databases take no writes yet';
   const { isRecovering, awaitsFirstRepair, isStarting } = progress.replicaState;
   if (!isRecovering && !awaitsFirstRepair) return undefined;
   const owners = cluster.topology?.target.members.filter(({ weight }) => weight > 0) ?? [];

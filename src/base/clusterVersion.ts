@@ -36,6 +36,8 @@ export const FEATURES = {
   recordStreams: 4,
   /** Nodes save their doubts, and tell each other of scans and of the cluster's last writes. */
   savedDoubts: 4,
+  /** A demoted member is the last choice for the leader of a shard. */
+  demotedLeadLast: 4,
 } as const satisfies Record<string, number>;
 
 /**

@@ -26,12 +26,12 @@ export interface DrainDeps {
 }
 
 /** Minimum time for connections to get their responses, even if the deadline has passed. */
-const MIN_DRAIN_MS = 200;
-/** Minimum time to flush replication. Both minimums are capped at `drainMs`. */
+const MIN_DRAIN_MS: Record<DrainScope, number> = { clients: 5_000, all: 200 };
+/** Minimum time to flush replication. All minimums are capped at `drainMs`. */
 const MIN_REPLICATION_DRAIN_MS = 1_000;
 
 /**
- * Hands the keys over and drains clients within `drainMs`, delivers the acknowledged writes even if
+ * Hands the keys over within `drainMs`, drains clients and delivers the acknowledged writes even if
  * that takes longer, leaves, and then drains peers.
  */
 export async function drainNode(
@@ -42,13 +42,14 @@ export async function drainNode(
   const remainingMs = (minMs: number): number =>
     Math.max(deadlineMs - clock.monotonicMs(), Math.min(drainMs, minMs));
   const drain = (scope: DrainScope) =>
-    Promise.all(threads.map((thread) => thread?.drain(remainingMs(MIN_DRAIN_MS), scope)));
+    Promise.all(threads.map((thread) => thread?.drain(remainingMs(MIN_DRAIN_MS[scope]), scope)));
   if (cluster !== undefined) await new Promise<void>((done) => cluster.stepDown(drainMs, done));
   await drain('clients');
-  await notifier?.drain(remainingMs(MIN_DRAIN_MS));
+  await notifier?.drain(remainingMs(MIN_DRAIN_MS.all));
   // The peers may reject this node's writes once it has left.
   await replicator?.drain(remainingMs(MIN_REPLICATION_DRAIN_MS));
-  await replicator?.awaitDelivery(SHUTDOWN_DELIVERY_MS);
+  const overdueMs = Math.max(0, clock.monotonicMs() - deadlineMs);
+  await replicator?.awaitDelivery(Math.max(0, SHUTDOWN_DELIVERY_MS - overdueMs));
   if (cluster !== undefined) await new Promise<void>((done) => cluster.leave(done));
   await drain('all');
   await replicator?.drain(remainingMs(MIN_REPLICATION_DRAIN_MS));

@@ -157,6 +157,7 @@ export class ServerThread implements ExchangeHost {
   #commandRunner: Promise<RunCommands> | undefined;
   #failed = false;
   readonly #startedMs: number;
+  #isLeaving = false;
 
   constructor(deps: ServerThreadDeps) {
     const { lane, sharedState, limits, clock, timers, cluster, clusterState } = deps;
@@ -210,7 +211,9 @@ export class ServerThread implements ExchangeHost {
     const handshake = new Handshake(this.access, peers, limits, cluster, deps.store.runId);
     const { pipeline, counters } = this;
     const countFreezes = (): number => this.#timeouts.countFreezes();
-    this.#connectionDeps = { pipeline, handshake, limits, counters, timers, guard, countFreezes };
+    const isLeaving = (): boolean => this.#isLeaving;
+    const checks = { countFreezes, isLeaving };
+    this.#connectionDeps = { pipeline, handshake, limits, counters, timers, guard, ...checks };
     this.router = this.#createRouter();
     const hasPeers = (): boolean => (cluster.topology?.target.members.length ?? 1) > 1;
     this.#timeouts = new Timeouts(clock, limits.frameTimeoutMs, hasPeers);
@@ -607,6 +610,8 @@ export class ServerThread implements ExchangeHost {
     const { clock, timers } = this.#deps;
     const deadlineMs = clock.monotonicMs() + drainMs;
     this.act({ kind: 'unblockClients', fails: false });
+    // Under a steady load, the pipeline would never be done. A single node has no other to offer.
+    this.#isLeaving = this.#deps.cluster.hasPeers;
     while (!this.#isDrained() && clock.monotonicMs() < deadlineMs)
       await sleep(timers, DRAIN_POLL_MS);
     // Clients take GOING_AWAY as a guarantee that requests without a response were not executed.

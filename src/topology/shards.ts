@@ -2,6 +2,7 @@
 import { SLOTS } from '../base/slot.js';
 import { ownersOf, placementOf } from './placement.js';
 import type { Member, Topology } from './topology.js';
+import { hasFeature } from './versions.js';
 
 /** With fewer voters, a Raft group tolerates no failure. */
 const MIN_VOTERS = 3;
@@ -19,7 +20,8 @@ export function nodeOfRaftId(raftId: string): string {
  * By shard, the members that should vote: the owners of one of evenly spaced hash slots, so they
  * follow weights and zones as the cache does. They are in the order in which they prefer to lead.
  */
-export function wantedVoters({ target, partitioner, shards = [] }: Topology): Member[][] {
+export function wantedVoters(topology: Topology): Member[][] {
+  const { target, partitioner, shards = [] } = topology;
   const [only, ...others] = target.members;
   if (others.length === 0) return shards.map(() => (only ? [only] : []));
   const isSameLayout = partitioner === 'hash' && target.replicas >= MIN_VOTERS;
@@ -30,7 +32,10 @@ export function wantedVoters({ target, partitioner, shards = [] }: Topology): Me
   );
   const counts = new Map<string, number>();
   const slots = shards.map((_, shard) => Math.floor((shard * SLOTS) / shards.length));
-  return slots.map((slot) => leastUsedFirst(ownersOf(placement, slot), counts));
+  const ranked = slots.map((slot) => leastUsedFirst(ownersOf(placement, slot), counts));
+  if (!hasFeature(topology, 'demotedLeadLast')) return ranked;
+  // A demoted member is stopping, down or catching up, so clients must not prefer it.
+  return ranked.map((voters) => voters.sort((a, b) => Number(a.demoted) - Number(b.demoted)));
 }
 
 /**

@@ -35,6 +35,30 @@ describe('no request fails', () => {
     },
   );
 
+  it('if a master hangs for more than a second while it hands its keys back', async () => {
+    const fixture = await Fixture.start(3, ONE_QUEUE, 2);
+    const { cluster, workload, world } = fixture;
+    const [master, other] = await fixture.roles();
+    await cluster.stop(master, 'SIGKILL');
+    const { view } = cluster.node(other);
+    await workload.waitWhile(() => (view.isInSync(master) ? 'it is not demoted' : undefined));
+    expect(await fixture.set(other, 'k')).toBe('OK');
+    const interim = (await cluster.masterOf(QUEUE, other)) ?? '';
+    let result: string | undefined;
+    cluster.onTopology = (id) => {
+      if (id !== master || !cluster.node(id).view.isInSync(id)) return;
+      cluster.onTopology = ignore;
+      const request = { opcode: wire.OP_INCR, database: QUEUE.database, key: 'n' };
+      cluster.node(interim).send(request, ({ status }) => {
+        result = statusName(status);
+      });
+      world.host(interim).pause(1_500);
+    };
+    await cluster.start(master);
+    await workload.waitWhile(() => (result ? undefined : 'there is no response'));
+    expect(result).toBe('OK');
+  });
+
   const strategies = nightlyAfterFirst(['multi-master', 'primary-replica', 'chain']);
   it.each(strategies)('while one node grows to four and then leaves, %s', async (strategy) => {
     const fixture = await Fixture.start(1, { strategy });
@@ -97,6 +121,15 @@ describe('no request fails', () => {
     }
     expect(await fixture.send(via, { opcode: wire.OP_GET, key: 'n' })).toBe(`OK ${count}`);
   });
+});
+
+it('has no node of a new cluster say that it is ready before the master takes writes', async () => {
+  const { cluster, workload } = new Fixture(3, ONE_QUEUE, 0);
+  cluster.extraDelayMs = 300;
+  for (const id of cluster.members) await cluster.start(id);
+  const nodes = cluster.members.map((id) => cluster.node(id));
+  await workload.waitWhile(() => (nodes.some((it) => it.isReady) ? undefined : 'none is ready'));
+  expect(nodes.filter(({ takesDurableWrites }) => takesDurableWrites)).toHaveLength(3);
 });
 
 it('rolls back what a master wrote when it was cut off, which then serves only reads', async () => {

@@ -32,7 +32,7 @@ export class Fixture {
     return fixture;
   }
 
-  private constructor(size: number, flags: Flags, threads: number) {
+  constructor(size: number, flags: Flags, threads: number) {
     for (let n = 0; n < size; n++) this.world.addHost();
     Object.assign(this.world.network.conditions, { delayMs: 1, jitterMs: 2 });
     const all = { ...QUEUE_SETTINGS, ...SIZES, ...flags };

@@ -23,6 +23,7 @@ import type { ShutdownMarker } from '../../src/cluster/repair/rejoin/recoveryGat
 import type { RepairStats } from '../../src/cluster/repair/repairStats.js';
 import type { OutboxLimits } from '../../src/cluster/replication/outbox.js';
 import type { PeerLag } from '../../src/cluster/replication/peerLag.js';
+import { PHASE } from '../../src/cluster/shared/durableState.js';
 import {
   createClusterState,
   type SharedClusterState,
@@ -594,6 +595,10 @@ export class FullNode implements Process {
 
   get remoteReports(): RemoteReport[] {
     return this.#cluster.data.remotes?.reports() ?? [];
+  }
+
+  get takesDurableWrites(): boolean {
+    return this.#clusterState.progress.durable.phase === PHASE.steady;
   }
 
   get durableIssue(): string | undefined {

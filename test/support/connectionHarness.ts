@@ -76,6 +76,7 @@ export class ConnectionHarness {
       timers,
       guard: (work: () => void) => work(),
       countFreezes: () => timeouts.countFreezes(),
+      isLeaving: () => false,
     };
     this.connection = new Connection(deps, this.socket, timers.monotonicMs(), '');
     pipeline.open(this.connection);

@@ -35,7 +35,7 @@ import type { DurableContext } from './context.js';
 import { CutReader } from './cutReader.js';
 import { Delegator } from './delegator.js';
 import { type DurableStatus, durableStatusOf, type TermState } from './durableStatus.js';
-import { Master } from './master.js';
+import { Master, QUORUM_WAIT_MS } from './master.js';
 import { type ConsentTerm, MasterConsent } from './masterConsent.js';
 import { PartitionLogs } from './partitionLogs.js';
 import { StampExchange, type StampExchangeDeps } from './stampExchange.js';
@@ -78,6 +78,8 @@ interface Term extends TermState, ConsentTerm {
   isSettled: boolean;
   /** See `TakeoverOptions`. It holds until this node has taken over all of its partitions. */
   hasNewKeys: boolean;
+  /** The nodes from which this one gains partitions. */
+  predecessors: Set<string>;
   /** Whether each peer has settled; see `askAll`. */
   readonly settledPeers: Map<string, boolean>;
   takeovers: number;
@@ -87,8 +89,10 @@ interface Term extends TermState, ConsentTerm {
 
 const POLL_MS = 5;
 const MAX_RETRY_MS = 250;
-/** A successor waits at most this long for the previous master to deliver its last entries. */
+/** A successor waits this long for all peers, and longer only in a planned hand-over. */
 const HANDOVER_MS = 1_000;
+/** A node is ready after this time even if a durable database takes no writes. */
+const START_MS = 10_000;
 /** After this long without taking writes, a master refuses requests instead of delaying them. */
 const STALLED_MS = 2_000;
 /** How long a call of `hurry` has an effect. */
@@ -180,6 +184,7 @@ export class DurableReplication {
     this.#term = this.#createTerm();
     this.#firstTopology = this.#term.topology;
     const { earlierTopology } = deps;
+    progress.durable.isStarting = earlierTopology === undefined;
     if (earlierTopology !== undefined) this.#noteOrigins(earlierTopology, new Map());
     else if (this.#mayHaveForgotten()) this.#doubtfulVersion = this.#term.topology.version;
     this.#reader = this.#createReader(0);
@@ -320,6 +325,7 @@ export class DurableReplication {
       firstRound: undefined,
       isSettled: false,
       hasNewKeys: false,
+      predecessors: new Set(),
       settledPeers: new Map(),
       promises: new Map(),
       takeovers: 0,
@@ -345,6 +351,9 @@ export class DurableReplication {
     const isNext = term.topology.version === before.topology.version + 1;
     const isSharded = (unshardedIn(before) & ~unshardedIn(term) & term.databases) !== 0;
     term.hasNewKeys = isSharded || (before.hasNewKeys && this.#master.sets.size < before.own.size);
+    if (this.#master.sets.size < before.own.size) term.predecessors = before.predecessors;
+    for (const it of term.own.keys())
+      term.predecessors.add(before.sets.get(it)?.master ?? view.self);
     this.#master.retain(isNext && schemeOf(term) === schemeOf(before) ? term.own : new Map());
     if (term.databases !== before.databases || isSharded)
       this.#noteOrigins(before.topology, before.sets);
@@ -406,6 +415,7 @@ export class DurableReplication {
     const { view } = this.#deps;
     const changed = view.peers.filter(({ id }) => view.isAlive(id) === this.#down.includes(id));
     this.#down = view.down;
+    if (this.#deps.progress.durable.isStarting) this.#stepSoon();
     for (const member of this.#isStopped ? [] : changed) {
       const { id } = member;
       if (!view.isAlive(id)) this.#master.followers.get(id)?.unlinkAll();
@@ -447,6 +457,9 @@ export class DurableReplication {
       this.#reviewAtMs = this.#master.catchUp(nowMs);
       this.#publish(nowMs);
     }
+    const isServing = this.#unsteadySinceMs === undefined && view.isSettled && isOpen;
+    if (!view.isDemoted && (isServing || nowMs >= term.startMs + START_MS))
+      progress.durable.isStarting = false;
     this.#delegator.isSteady = isOpen && nowMs < this.#reviewAtMs && this.#isSteady(term);
     let delayMs = Math.max(1, this.#reviewAtMs - nowMs);
     if (this.#unsteadySinceMs !== undefined || !isOpen) {
@@ -527,8 +540,14 @@ export class DurableReplication {
       propose({ kind: 'advance', version: topology.version });
       return;
     }
-    const isEarly = nowMs < term.startMs + HANDOVER_MS;
-    if (isEarly && !(this.#havePeersSettled(term) && this.#havePeersChecked())) return;
+    const ageMs = nowMs - term.startMs;
+    const isEarly = ageMs < HANDOVER_MS;
+    // No request waits longer for this, because the hand-over needs these nodes' writes anyway.
+    const isHandingOver = (id: string): boolean =>
+      term.predecessors.has(id) && (view.isInSync(id) || view.isStopping(id));
+    const awaited = view.livePeerIds.filter((id) => isEarly || isHandingOver(id));
+    if (ageMs < QUORUM_WAIT_MS && !this.#haveSettled(term, awaited)) return;
+    if (isEarly && !this.#havePeersChecked()) return;
     const isAlive = (id: string): boolean => view.isAlive(id);
     const isDue = ([partition, { holders }]: [number, ReplicaSet]): boolean =>
       !master.sets.has(partition) && mayTakeOver(holders, isAlive, isAlive);
@@ -556,12 +575,12 @@ export class DurableReplication {
   }
 
   /**
-   * Whether all live peers have settled, which it asks them with an empty claim. Taking over
+   * Whether these peers have settled, which it asks them with an empty claim. Taking over
    * earlier would be safe. But the claim would make the followers refuse the previous master's last
    * entries, and so fail the last requests of a planned hand-over.
    */
-  #havePeersSettled({ settledPeers }: Term): boolean {
-    return this.#haveAllAnswered(settledPeers, (id) => this.#master.followerOf(id).claim([]));
+  #haveSettled({ settledPeers }: Term, ids: readonly string[]): boolean {
+    return this.#haveAnswered(ids, settledPeers, (id) => this.#master.followerOf(id).claim([]));
   }
 
   /**
@@ -569,11 +588,16 @@ export class DurableReplication {
    * owners, and one of two may need none.
    */
   #havePeersChecked(): boolean {
-    return this.#haveAllAnswered(this.#checkedPeers, (id) => this.#stamps.exchange(id));
+    const { livePeerIds } = this.#deps.view;
+    return this.#haveAnswered(livePeerIds, this.#checkedPeers, (id) => this.#stamps.exchange(id));
   }
 
-  #haveAllAnswered(answers: Map<string, boolean>, ask: (id: string) => Task<unknown>): boolean {
-    return askAll(answers, this.#deps.view.livePeerIds, (id, answer) =>
+  #haveAnswered(
+    ids: readonly string[],
+    answers: Map<string, boolean>,
+    ask: (id: string) => Task<unknown>,
+  ): boolean {
+    return askAll(answers, ids, (id, answer) =>
       runTask(ask(id), (reply) => {
         answer(reply !== undefined);
         if (reply !== undefined) this.#stepSoon();

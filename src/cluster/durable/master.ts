@@ -13,7 +13,7 @@ import type { Follower } from './follower.js';
  * How long an entry may wait for its quorum, and so hold up the replies of other partitions. That
  * is long enough for a failed owner to be demoted.
  */
-const QUORUM_WAIT_MS = 4_000;
+export const QUORUM_WAIT_MS = 4_000;
 
 export class Master extends EntryStream {
   /**

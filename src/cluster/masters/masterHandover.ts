@@ -23,6 +23,7 @@ import { leaseOf, membersOf, NO_DIGEST, type Topology } from '../../topology/top
 import type { LinkMonitor } from '../membership/linkMonitor.js';
 import type { CatchUpGate } from '../repair/rejoin/catchUpGate.js';
 import type { NodeContext } from '../replication/nodeContext.js';
+import { PHASE } from '../shared/durableState.js';
 import { hasOldTopologyFlag } from '../shared/replicaState.js';
 import { RPC_TOPICS, type Rpc } from '../transport/rpc.js';
 import type { MasterLease } from './masterLease.js';
@@ -274,14 +275,18 @@ export class MasterHandover {
     const { view, progress, clock, links } = this.#deps;
     const { cluster = NO_DIGEST, version = 0 } = this.#topology ?? {};
     const timeMs = Math.floor(clock.nowMs());
-    const { replicaState } = progress;
+    const { replicaState, durable } = progress;
     let flags = this.#own.isStopping ? FLAG.stopping : 0;
     if (this.#isApplied) flags |= FLAG.applied;
     if (this.#own.isSteppingDown) flags |= FLAG.steppingDown;
     // This node goes on writing the keys of a member that it bypasses, so it is never done.
     if (!view.bypassed.includes(id) && this.hasDeliveredTo(id)) flags |= FLAG.delivered;
     if (request && this.#deps.lease.haveGrantsEnded(request.timeMs)) flags |= FLAG.grantsEnded;
-    if (view.isDemoted || (view.hasConfirmedRoles && replicaState.hasLease(timeMs)))
+    const isTakingOver = durable.isStarting && durable.phase !== PHASE.steady;
+    if (
+      view.isDemoted ||
+      (view.hasConfirmedRoles && replicaState.hasLease(timeMs) && !isTakingOver)
+    )
       flags |= FLAG.serving;
     if (view.hasRejoined) flags |= FLAG.rejoined;
     if (view.isAlive(id) && progress.peers.canAcknowledge(id) && links.reaches(id))

@@ -23,6 +23,7 @@ const COMMITTED_ROUND = 0;
 const LOST_ROUND = 1;
 const SETTLED_VERSION = 2;
 const PHASE_WORD = 6;
+const STARTING_WORD = 7;
 
 /** Only the main thread writes, except to `logMemory` and to the rounds. */
 export class DurableState {
@@ -86,6 +87,15 @@ export class DurableState {
 
   set phase(phase: number) {
     Atomics.store(this.#words, PHASE_WORD, phase);
+  }
+
+  /** Whether this node has not yet seen all masters take writes since its start. */
+  get isStarting(): boolean {
+    return Atomics.load(this.#words, STARTING_WORD) !== 0;
+  }
+
+  set isStarting(isStarting: boolean) {
+    Atomics.store(this.#words, STARTING_WORD, Number(isStarting));
   }
 
   /** One of `SERVES`. */

@@ -29,6 +29,8 @@ import { isRoutedWrite } from '../../protocol/commands.js';
 import { isLastFragment, reassemble } from '../../protocol/fragments.js';
 import type { ClientDescription } from '../../protocol/http/diagnostics.js';
 import { RequestReader } from '../../protocol/requestReader.js';
+import { responseMessage } from '../../protocol/response.js';
+import { STATUS } from '../../protocol/status.js';
 import {
   CLOSE_FRAME_TIMEOUT,
   CLOSE_MALFORMED,
@@ -57,6 +59,8 @@ export interface ConnectionDeps {
   readonly guard: (work: () => void) => void;
   /** Changes whenever the thread has been frozen for so long that a client may have given up. */
   readonly countFreezes: () => number;
+  /** Whether a shutdown has come so far that clients must take new requests to other nodes. */
+  readonly isLeaving: () => boolean;
 }
 
 /** The memory of a kept frame besides its bytes. */
@@ -176,9 +180,20 @@ export class Connection extends Session {
     if (!this.isAuthenticated) this.#authenticate(bytes);
     else if (length === 0) this.#reject(CLOSE_MALFORMED);
     else if (bytes[REQUEST_OPCODE_AT] === OP_HELLO) this.#renewLogin(bytes);
+    else if (!this.isPeer && this.#deps.isLeaving()) this.#refuse(bytes);
     else this.#deps.pipeline.submit(this, bytes);
     if (this.execution.held || this.tokenState?.waiting !== undefined)
       this.memory?.onBuffered(length);
+  }
+
+  #refuse(frame: Uint8Array): void {
+    const responses: Uint8Array[] = [];
+    for (const request = new RequestReader(frame); request.next(); ) {
+      const { id, opcode } = request;
+      responses.push(responseMessage({ id, opcode, status: STATUS.SHUTTING_DOWN }));
+    }
+    // uWebSockets.js loses TLS input if it writes during a read.
+    this.#deps.timers.soon(() => this.deliver(Buffer.concat(responses), 0));
   }
 
   #holdAfterFreeze(bytes: Uint8Array): boolean {

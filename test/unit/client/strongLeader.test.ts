@@ -1,6 +1,9 @@
 /** The node that the client sends strong calls to. */
 import { expect, test } from 'vitest';
 import { STATUS } from '../../../src/protocol/status.js';
+import { applyChange } from '../../../src/topology/change.js';
+import { wantedVoters } from '../../../src/topology/shards.js';
+import { firstTopology, member } from '../cluster/support/clusters.js';
 import { FakeCluster } from './support/fakeCluster.js';
 import { FakeEnvironment, track } from './support/fakeEnvironment.js';
 
@@ -39,4 +42,15 @@ test('the node that served after a refusal gets the strong calls for a while', a
   expect(await write(KEY, 'b')).toBe('ab');
   await env.advance(30_000);
   expect(await write(KEY, 'a')).toBe('a');
+});
+
+test('a demoted node is the last choice in each shard, once all nodes agree on that', () => {
+  const shards = Array.from({ length: 8 }, () => ({ generation: 1, founder: '0'.repeat(16) }));
+  const first = { ...firstTopology([...'abc'].map((id) => member(id))), shards };
+  const topology = applyChange(first, { kind: 'demote', ids: ['a'] });
+  const leadersAt = (clusterVersion: number): string =>
+    wantedVoters({ ...topology, clusterVersion })
+      .map(([leader]) => leader?.id)
+      .join('');
+  expect([leadersAt(3), leadersAt(4)]).toEqual(['abcabcab', 'bbccbcbb']);
 });

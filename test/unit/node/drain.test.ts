@@ -1,4 +1,4 @@
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { seededRandom } from '../../../src/base/random.js';
 import { createSampleBuffer } from '../../../src/cluster/rebalance/requestSampler.js';
 import { WriteAcks } from '../../../src/cluster/requests/quorum/writeAcks.js';
@@ -9,7 +9,8 @@ import { LAZY_CALL_RUNNER } from '../../../src/node/commandRunner.js';
 import { type Drainable, type DrainDeps, drainNode } from '../../../src/node/drain.js';
 import { PositionTable } from '../../../src/persistence/wal/positionTable.js';
 import { SERVING, SharedState } from '../../../src/pipeline/sharedState.js';
-import { CLOSE_GOING_AWAY } from '../../../src/protocol/wire.js';
+import { STATUS } from '../../../src/protocol/status.js';
+import { CLOSE_GOING_AWAY, RESPONSE_STATUS_AT } from '../../../src/protocol/wire.js';
 import { PEER } from '../../../src/security/principal.js';
 import { ServerThread } from '../../../src/server/serverThread.js';
 import { ClusterView } from '../../../src/topology/view.js';
@@ -17,6 +18,7 @@ import { frameOf, hello, set } from '../../e2e/support/rawSocket.js';
 import { FakeSocket, LIMITS } from '../../support/connectionHarness.js';
 import { ManualTimers } from '../../support/manualTimers.js';
 import { PipelineHarness } from '../../support/pipelineHarness.js';
+import { firstTopology, member } from '../cluster/support/clusters.js';
 
 test('peer connections stay open until the clients are drained and the node has left', async () => {
   const events: string[] = [];
@@ -53,7 +55,22 @@ test('peer connections stay open until the clients are drained and the node has 
   expect(events.slice(6)).toEqual(['quiet: all', 'busy: all', 'changes']);
 });
 
-function createThread(clusterState?: SharedClusterState) {
+test('clients get their responses after a hand-over that has used up the timeout', async () => {
+  const clock = new ManualTimers();
+  const allowedMs: number[] = [];
+  const threads = [{ drain: async (drainMs: number) => void allowedMs.push(drainMs) }];
+  const cluster: DrainDeps['cluster'] = {
+    stepDown: (timeoutMs, done) => {
+      clock.advance(timeoutMs);
+      done();
+    },
+    leave: (done) => done(),
+  };
+  await drainNode({ clock, threads, replicator: undefined, cluster }, 5_000);
+  expect(allowedMs[0]).toBe(5_000);
+});
+
+function createThread(clusterState?: SharedClusterState, cluster = new ClusterView()) {
   const { store, lane, timers } = new PipelineHarness();
   const sharedState = SharedState.create(1);
   sharedState.state = SERVING;
@@ -69,7 +86,7 @@ function createThread(clusterState?: SharedClusterState) {
     timers,
     random: seededRandom(1),
     handleAdmin: () => Promise.reject(new Error('unexpected admin request')),
-    cluster: new ClusterView(),
+    cluster,
     log: undefined,
     clusterState,
     onFailure: (error) => expect.fail(String(error)),
@@ -86,6 +103,23 @@ test("draining clients leaves a thread's peer connections open", async () => {
   expect([client.closeCode, peer.closeCode]).toEqual([CLOSE_GOING_AWAY, undefined]);
   await thread.drain(1_000, 'all');
   expect(peer.closeCode).toBe(CLOSE_GOING_AWAY);
+});
+
+test("a member's drain refuses new requests of clients, which could keep it from ending", () => {
+  const view = new ClusterView();
+  view.identify('a');
+  const { thread, timers } = createThread(undefined, view);
+  view.setTopology(firstTopology([member('a'), member('b')]));
+  const socket = new FakeSocket();
+  socket.stalled = true;
+  const client = thread.open(socket);
+  client?.receive(frameOf(hello()));
+  void thread.drain(1_000, 'clients');
+  const send = vi.spyOn(socket, 'send');
+  client?.receive(frameOf(set(1, 'k', 'v')));
+  timers.runUntilIdle();
+  const statuses = send.mock.calls.map(([bytes]) => bytes[RESPONSE_STATUS_AT]);
+  expect(statuses).toEqual([STATUS.SHUTTING_DOWN]);
 });
 
 test('a stopped thread no longer polls for replica acknowledgements', () => {
