@@ -426,7 +426,7 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
   },
   'nothing-forgotten': {
     scenario: 'replaced',
-    from: 11,
+    from: 19,
     file: 'src/cluster/repair/forgetting.js',
     find: 'gap.untilMs === 0',
     replace: 'true',
@@ -463,7 +463,7 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
   },
   'backlog-dropped': {
     scenario: 'replaced',
-    from: 15,
+    from: 18,
     file: 'src/cluster/remote/backlog.js',
     find: 'deps.hints &&',
     replace: 'undefined &&',
