@@ -18,7 +18,7 @@ import {
   maxFrameBytes,
   WORKSPACE_BYTES,
 } from '../base/frameLimit.js';
-import { formatSize, formatSizeExactly, GIB, MIB } from '../base/sizes.js';
+import { formatSize, GIB, MIB } from '../base/sizes.js';
 import {
   type Config,
   feedBytes,
@@ -162,7 +162,7 @@ export function checkGrowth(next: Config, allowedBytes: number): void {
   );
   throw new InputError(
     `memory ${formatSize(next.memoryBytes)} does not fit in the memory limit of ` +
-      `${formatSize(floorToMib(limitBytes))}: at most ${formatSizeExactly(maxBytes)} does`,
+      `${formatSize(floorToMib(limitBytes))}: at most ${Math.floor(maxBytes / MIB)}mb does`,
   );
 }
 

@@ -168,23 +168,21 @@ export class Arena {
     return this.#word('H_STORE_BYTES');
   }
 
-  /** Throws `InputError` unless the arena can have this size, up to its largest, and `quotas`. */
-  checkSize(storeBytes: number, quotas: readonly Quota[]): void {
+  /** `storeBytes` if the arena can shrink to it, or else the smallest whole MiB to which it can. */
+  smallestSizeFrom(storeBytes: number): number {
     const { segmentsAtSize } = this.#core.functions;
-    const segments = segmentsAtSize(storeBytes);
-    if (segments !== 0) {
-      this.quotas.check(quotas, { storeBytes, segments });
-      return;
-    }
-    let minBytes = Math.ceil(storeBytes / MIB) * MIB;
-    while (segmentsAtSize(minBytes) === 0) minBytes += MIB;
-    throw new InputError(
-      `memory was ${formatSize(this.geometry.storeBytes)} at the start, so it must be at least ` +
-        `${formatSize(minBytes)} until a restart`,
-    );
+    let bytes = storeBytes;
+    while (segmentsAtSize(bytes) === 0) bytes = (Math.floor(bytes / MIB) + 1) * MIB;
+    return bytes;
   }
 
-  /** Takes a size that has passed `checkSize`. A `Sweeper` on this thread must do the rest. */
+  /** Throws `InputError` unless `quotas` fit at `storeBytes`, a size that the arena can have. */
+  checkQuotas(storeBytes: number, quotas: readonly Quota[]): void {
+    const segments = this.#core.functions.segmentsAtSize(storeBytes);
+    this.quotas.check(quotas, { storeBytes, segments });
+  }
+
+  /** Takes a size that has passed `Store.checkSize`. A `Sweeper` on this thread does the rest. */
   resize(storeBytes: number): void {
     const isGrowing = storeBytes > this.storeBytes;
     this.#core.functions.resize(storeBytes);

@@ -191,9 +191,16 @@ export class Store {
           `memory, or with more arenas than ${length}.`,
       );
     }
+    const minBytes = this.#first.smallestSizeFrom(arenaBytes);
+    if (minBytes > arenaBytes) {
+      throw new InputError(
+        `memory was ${formatSize(length * this.geometry.storeBytes)} at the start, so it must be ` +
+          `at least ${(length * minBytes) / MIB}mb until a restart`,
+      );
+    }
     const shares = divideQuotas(quotas, length);
     for (const arena of this.arenas)
-      forOneArena(length, arenaBytes, () => arena.checkSize(arenaBytes, shares));
+      forOneArena(length, arenaBytes, () => arena.checkQuotas(arenaBytes, shares));
   }
 
   /** See `Arena.resize`. Call `setQuotas` next, because their slack depends on the size. */

@@ -102,6 +102,8 @@ test('the queues get what a change of memory leaves, up to the memory limit', as
   checkGrowth(admin.current.config, 0);
   await set({ memory: '1gb' });
   expect(() => checkGrowth(admin.current.config, 0)).toThrow(/limit of 1gb: at most 6\d\dmb/);
+  const large = configFromFlags({ ...flags, 'memory-limit': '2gb', memory: '2gb' });
+  expect(() => checkGrowth(large, 0)).toThrow(/limit of 2gb: at most 1\d{3}mb/);
 });
 
 test('concurrent changes build on each other, but not on one that failed', async () => {

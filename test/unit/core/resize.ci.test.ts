@@ -142,6 +142,12 @@ describe('a store that is resized', () => {
     expect(() => resize(open({ quotas: DURABLE }), bytes)).toThrow(message);
   });
 
+  test('names the smallest size for all its arenas together', () => {
+    const rig = open({ arenas: 2, memoryBytes: 4 * MIB });
+    expect(() => resize(rig, 600_000)).toThrow(/^memory was 4mb at the start, .* at least 2mb /);
+    resize(rig, 2 * MIB);
+  });
+
   test.each(bySet({ quick: POLICIES.slice(0, 1), ci: [...POLICIES], nightly: [...POLICIES] }))(
     'keeps durable keys among writes, and a scan returns each once (%s)',
     (policy) => {
