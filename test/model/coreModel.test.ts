@@ -297,6 +297,7 @@ const runs = (options: Partial<StoreOptions>, churns: boolean, after: (run: Run)
   });
 
 const BUILDS = bySet<readonly CoreBuild[]>({ quick: ['release'], nightly: ['debug', 'release'] });
+const TIERED_POLICIES = nightlyAfterFirst(POLICIES);
 
 describe.each(BUILDS)('the core against a Map model (%s)', (build) => {
   const seen = { found: 0, lost: 0, blocked: 0, promoted: 0 };
@@ -323,7 +324,7 @@ describe.each(BUILDS)('the core against a Map model (%s)', (build) => {
   });
 
   test.each(
-    nightlyAfterFirst(POLICIES).flatMap((policy) => [
+    TIERED_POLICIES.flatMap((policy) => [
       { policy, arenas: 1, memoryBytes: 400_000 },
       { policy, arenas: 3, memoryBytes: 900_000 },
     ]),
@@ -344,7 +345,7 @@ describe.each(BUILDS)('the core against a Map model (%s)', (build) => {
       seen.promoted += store.stats().tier.promoted;
     });
     // The cases share their inputs, which may lack an event. So the last one draws until all occur.
-    const isLast = bounds.policy === POLICIES.at(-1) && bounds.arenas === 3;
+    const isLast = bounds.policy === TIERED_POLICIES.at(-1) && bounds.arenas === 3;
     checkProperty(FILE, 20, property, () => !isLast || Object.values(seen).every((n) => n > 0));
   });
 
