@@ -79,6 +79,8 @@ export class NearCache {
   #timeJumps = 0;
   #hits = 0;
   #misses = 0;
+  /** The counts of all the client's caches, which outlast those that are freed. */
+  readonly #totals: { hits: number; misses: number };
 
   constructor(
     settings: NearCacheSettings,
@@ -86,7 +88,9 @@ export class NearCache {
     router: Router,
     changes: ChangeStreams,
     watches: Watches,
+    totals: { hits: number; misses: number },
   ) {
+    this.#totals = totals;
     this.settings = settings;
     this.database = database;
     this.#clock = router.context.clock;
@@ -124,7 +128,7 @@ export class NearCache {
     if (!this.#use(entry, level, nowMs)) return undefined;
     const value =
       staleMs === undefined ? entry.read(codec) : entry.readFresh(codec, staleMs, nowMs);
-    if (value !== undefined) this.#hits++;
+    if (value !== undefined) this.#count(1, 0);
     return value as Promise<T> | undefined;
   }
 
@@ -147,8 +151,14 @@ export class NearCache {
 
   /** A tagged entry was here, but it was invalid, or a node had to be asked for a token. */
   turnHitIntoMiss(): void {
-    this.#hits--;
-    this.#misses++;
+    this.#count(-1, 1);
+  }
+
+  #count(hits: number, misses: number): void {
+    this.#hits += hits;
+    this.#misses += misses;
+    this.#totals.hits += hits;
+    this.#totals.misses += misses;
   }
 
   #isCacheable({ opcode, flags = 0, encoding = 0, key }: Request): boolean {
@@ -177,12 +187,12 @@ export class NearCache {
     const key = request.key as string;
     const entry = this.#entries.get(key);
     if (entry === undefined || !this.#use(entry, call.policy.level, nowMs)) {
-      if (!isTagKey(key)) this.#misses++;
+      if (!isTagKey(key)) this.#count(0, 1);
       return this.#fill(call, request, nowMs) ?? call;
     }
     const response = entry.responseTo(request, nowMs);
     // After a refusal, the key is read again as a tagged entry.
-    if (!isTagKey(key) && response.status === STATUS.OK) this.#hits++;
+    if (!isTagKey(key) && response.status === STATUS.OK) this.#count(1, 0);
     call.settle(0, response);
     return undefined;
   }

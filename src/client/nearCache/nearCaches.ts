@@ -1,5 +1,4 @@
 /** The near caches of a client and its namespaces. A write through any view invalidates all. */
-import { sumOf } from '../../base/sum.js';
 import type { Key } from '../../protocol/apiTypes.js';
 import { InvalidArgumentError } from '../../protocol/errors.js';
 import type { Request } from '../../protocol/request.js';
@@ -17,7 +16,7 @@ export class NearCaches {
   readonly #router: Router;
   readonly #changes: ChangeStreams;
   readonly #watches: Watches;
-  readonly #caches: NearCache[] = [];
+  readonly #totals = { hits: 0, misses: 0 };
   #hits = 0;
   /** By database. */
   readonly #indexes: (CacheIndex | undefined)[] = [];
@@ -40,9 +39,8 @@ export class NearCaches {
 
   /** The counts of all caches. A hit of a tagged entry may be revoked, but these never fall. */
   get reads(): { hit: number; miss: number } {
-    const sum = (name: 'hits' | 'misses'): number => sumOf(this.#caches, (it) => it.stats[name]);
-    this.#hits = Math.max(this.#hits, sum('hits'));
-    return { hit: this.#hits, miss: sum('misses') };
+    this.#hits = Math.max(this.#hits, this.#totals.hits);
+    return { hit: this.#hits, miss: this.#totals.misses };
   }
 
   /** Views with one database and prefix share a cache. Throws if their limits differ. */
@@ -57,9 +55,15 @@ export class NearCaches {
     }
     // After a failover, a fill may come from a node that lacks an own write.
     this.#router.session?.activate();
-    const cache = new NearCache(settings, database, this.#router, this.#changes, this.#watches);
+    const cache = new NearCache(
+      settings,
+      database,
+      this.#router,
+      this.#changes,
+      this.#watches,
+      this.#totals,
+    );
     index.add(cache);
-    this.#caches.push(cache);
     return cache;
   }
 
