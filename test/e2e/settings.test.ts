@@ -40,6 +40,7 @@ const COMMON_FLAGS = [
 const FLAGS_OF_A = [
   ...['--config', writeConfig(), '--data-dir', `${folder.path}/data`, '--resp-port', '0'],
   ...['--threads', '2', '--arenas', '2', '--memory', '128mb', '--max-value', '2mb'],
+  ...['--backup-target', `${folder.path}/backups`],
   ...['--firewall-file', folder.write('firewall.yaml', 'per-user: { connections: 1000 }')],
 ];
 
@@ -116,6 +117,9 @@ async function countLines(message: string): Promise<number> {
   return (await request(a, TOKEN, '/v1/diagnostics/logs?scope=node')).text.split(message).length;
 }
 
+const nextBackup = async (): Promise<string> =>
+  (await getJson('/cache/cluster/status')).backups.next;
+
 /** A value, and observations that are all true with it and all false without. */
 const EFFECTS: Partial<Record<SettingName, readonly [string, () => Promise<boolean[]>]>> = {
   'resp-cross-slot': ['refuse', () => failOnEach('MSET', 'a', 1, 'b', 2)],
@@ -183,6 +187,8 @@ const EFFECTS: Partial<Record<SettingName, readonly [string, () => Promise<boole
         return (await countEvents()) !== before;
       }),
   ],
+  'backup-schedule': ['7 0 1 1 *', async () => [(await nextBackup()).includes('-01-01T00:07')]],
+  'backup-time-zone': ['Asia/Kolkata', async () => [(await nextBackup()).includes(':30:00')]],
   'cors-origins': [
     ORIGIN,
     async () => {
@@ -201,7 +207,11 @@ const EFFECTS: Partial<Record<SettingName, readonly [string, () => Promise<boole
   ],
 };
 
-it.each(DYNAMIC_SETTINGS)('%s is in effect once its change is acknowledged', async (name) => {
+/** These take effect with the next backup, as the unit test of its scheduler shows. */
+const OF_NEXT_BACKUP: readonly SettingName[] = ['backup-keep', 'backup-timeout'];
+const OBSERVED = DYNAMIC_SETTINGS.filter((name) => !OF_NEXT_BACKUP.includes(name));
+
+it.each(OBSERVED)('%s is in effect once its change is acknowledged', async (name) => {
   const [value, observe] = EFFECTS[name] ?? expect.unreachable(`add ${name} to EFFECTS`);
   await expect.poll(observe).not.toContain(true);
   await change({ [name]: value });

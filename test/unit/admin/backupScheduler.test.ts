@@ -22,6 +22,8 @@ class Cluster {
   /** The location of each is the node that took it. */
   readonly saved: SavedBackup[] = [];
   attempts = 0;
+  /** The retention that the last attempt was given. */
+  keep = 0;
 
   /** The clock begins ten seconds before a backup is due. */
   constructor() {
@@ -43,7 +45,10 @@ class Cluster {
       fetchPeers,
       self: () => id,
       findNewest: async () => this.saved.at(-1),
-      take: (_, signal) => this.#take(id, signal),
+      take: (keep, signal) => {
+        this.keep = keep;
+        return this.#take(id, signal);
+      },
     });
     nodes.set(id, scheduler);
   }
@@ -137,4 +142,12 @@ it('follows a new schedule', async () => {
   for (const node of cluster.nodes.values()) node.configure({ ...CONFIG, schedule: '* * * * *' });
   await cluster.run(120);
   expect(cluster.saved).toHaveLength(3);
+});
+
+it('takes the next backup with a new retention and a new timeout', async () => {
+  const cluster = new Cluster();
+  for (const node of cluster.nodes.values())
+    node.configure({ ...CONFIG, keep: 9, timeoutMs: 1000 });
+  await cluster.run(15);
+  expect([cluster.keep, cluster.reports[0]?.problem]).toEqual([9, 'timed out after 1s']);
 });
