@@ -31,7 +31,7 @@ export interface Setting<Value> {
   readonly secret?: true;
   /**
    * A running node can change it, unlike the others, which need a restart. Its value must reach
-   * the server threads in `Limits`, or be applied in `node/node.ts`.
+   * the server threads in `Limits`, or be applied in `node/runningNode.ts`.
    */
   readonly isDynamic?: true;
   /** The flag may be given without a value, which means `true`. */

@@ -1,6 +1,6 @@
 /**
  * A simulated node with all cluster modules: the production server thread, replicator and cluster
- * services over the release core, composed as in `src/node/node.ts`.
+ * services over the release core, composed as in `src/node/runningNode.ts`.
  */
 
 import { linkIssuesOf } from '../../src/admin/linkIssues.js';

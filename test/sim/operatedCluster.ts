@@ -111,7 +111,7 @@ export class OperatedCluster implements StrongPeers {
     if (wipe) this.#disks.delete(host.id);
   }
 
-  /** SIGTERM, with the steps of `src/node/node.ts`. */
+  /** SIGTERM, with the steps of `src/node/runningNode.ts`. */
   stop(host: Host, onStopped: () => void): void {
     const node = this.running.get(host);
     if (node === undefined || node.isStopping) return;
