@@ -27,8 +27,10 @@ export function formatSize(bytes: number): string {
   return `${Number((bytes / KIB ** power).toFixed(2))}${PREFIXES[power]}b`;
 }
 
-/** Like `formatSize`, but falls back to bytes if rounding would lose precision. */
+/** Like `formatSize`, but takes a smaller unit if rounding would lose precision: `1500mb`. */
 export function formatSizeExactly(bytes: number): string {
   const short = formatSize(bytes);
-  return parseSize(short) === bytes ? short : `${bytes}b`;
+  if (parseSize(short) === bytes) return short;
+  const power = PREFIXES.findLastIndex((_, at) => bytes % KIB ** at === 0);
+  return `${bytes / KIB ** power}${PREFIXES[power] ?? ''}b`;
 }

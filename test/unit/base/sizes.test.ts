@@ -44,6 +44,10 @@ describe('formatSize', () => {
     expect(formatSize(bytes)).toBe(text);
   });
 
+  it.each(['1500mb', '1.5gb', '1025kb', '1025b', '0b'])('formats %s exactly as given', (text) => {
+    expect(formatSizeExactly(parseSize(text))).toBe(text);
+  });
+
   it('round-trips through the exact format', () => {
     const anySize = fc.integer({ min: 0, max: 2 ** 45 });
     fc.assert(fc.property(anySize, (bytes) => parseSize(formatSizeExactly(bytes)) === bytes));
