@@ -30,7 +30,7 @@ export interface PeerMethods {
   /** `refusal` is empty if the node has applied the change. With `isSaved`, a restart keeps it. */
   changeSettings: {
     args: { readonly change: SettingsChange; readonly origin: Origin };
-    result: { readonly refusal: string; readonly isSaved?: boolean };
+    result: { readonly refusal: string; readonly isSaved?: boolean; readonly shortfall?: string };
   };
   /** See `RunningSettings.unconfigured`. It adds `notify-keyspace-events` if set at run time. */
   unsavedSettings: { args: null; result: Readonly<Record<string, string>> };

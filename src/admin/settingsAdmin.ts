@@ -16,7 +16,13 @@ import { withResolvers } from '../base/promises.js';
 import type { Timer, Timers } from '../base/timers.js';
 import type { Config } from '../config/config.js';
 import { lettersOf } from '../config/keyspaceEvents.js';
-import { parseChange, RunningSettings, type SettingsChange } from '../config/runningSettings.js';
+import { checkGrowth } from '../config/processBudget.js';
+import {
+  parseChange,
+  parseSettingName,
+  RunningSettings,
+  type SettingsChange,
+} from '../config/runningSettings.js';
 import { badRequest } from '../protocol/badRequest.js';
 import { StatusError } from '../protocol/errors.js';
 import type { SettingsOutcome } from '../protocol/http/diagnostics.js';
@@ -29,12 +35,14 @@ import { SettingsRequest } from './requestSchemas.js';
 
 export interface SettingsAdminDeps {
   readonly config: Config;
+  /** See `Store.maxMemoryBytes`. */
+  readonly maxMemoryBytes: number;
   readonly view: ClusterView;
   readonly timers: Timers;
   readonly log: Logger;
   readonly writeAudit: (event: AuditEvent) => void;
   /** Resolves once all threads follow `next`. If it rejects, nothing has changed. */
-  readonly apply: (next: Config, previous: Config) => Promise<void>;
+  readonly apply: (next: RunningSettings, previous: RunningSettings) => Promise<void>;
   /** Resolves once a restart would keep these values. A node without a data directory has none. */
   readonly save?: ((values: Readonly<Record<string, string>>) => Promise<void>) | undefined;
 }
@@ -85,7 +93,7 @@ export class SettingsAdmin {
 
   constructor(deps: SettingsAdminDeps) {
     this.#deps = deps;
-    this.#current = new RunningSettings(deps.config);
+    this.#current = new RunningSettings(deps.config, deps.maxMemoryBytes);
   }
 
   get current(): RunningSettings {
@@ -190,17 +198,20 @@ export class SettingsAdmin {
       : await this.#rpc?.call(node, 'changeSettings', { change, origin }, CHANGE_TIMEOUT_MS);
     if (response === undefined)
       return { node, outcome: 'unknown', reason: 'the node did not respond, and may have changed' };
-    const { refusal, isSaved } = response;
+    const { refusal, isSaved: saved = false, shortfall } = response;
     if (refusal) return { node, outcome: 'refused', reason: refusal };
-    return { node, outcome: 'changed', saved: isSaved === true };
+    if (shortfall) return { node, outcome: 'partial', reason: shortfall, saved };
+    return { node, outcome: 'changed', saved };
   }
 
   async #changeHere(change: SettingsChange, origin: Origin): Promise<ChangeResult> {
     try {
       await this.#update('apply_config', origin, (current) => current.withChange(change));
-      for (const name of Object.keys(change)) this.#changed.add(name);
-      const described = this.#current.describe().filter(({ name }) => name in change);
-      return { refusal: '', isSaved: described.every((it) => it.after_restart === undefined) };
+      const names = Object.keys(change).map(parseSettingName);
+      for (const name of names) this.#changed.add(name);
+      const isSaved = names.every((name) => this.#current.survivesRestart(name));
+      const shortfall = names.includes('memory') && this.#current.shortfall;
+      return { refusal: '', isSaved, ...(shortfall && { shortfall }) };
     } catch (error) {
       return { refusal: messageOf(error) };
     }
@@ -222,6 +233,7 @@ export class SettingsAdmin {
       .describe()
       .filter((it) => !it.dynamic && it.after_restart !== undefined)
       .map(({ name }) => name);
+    if (this.#current.shortfall !== undefined) pending.push('memory');
     if (pending.length > 0) log.warn({ settings: pending }, 'changed settings need a restart');
     this.#warnOfOverrides();
     log.info({ settings }, 'configuration reloaded');
@@ -261,7 +273,9 @@ export class SettingsAdmin {
       const previous = this.#current;
       try {
         const next = compute(previous);
-        await apply(next.config, previous.config);
+        const { requested, configured } = previous;
+        checkGrowth(next.requested, Math.max(requested.memoryBytes, configured.memoryBytes));
+        await apply(next, previous);
         this.#current = next;
         const settings = next.changesSince(previous);
         writeAudit({ ...event, outcome: 'succeeded', settings });

@@ -66,7 +66,7 @@ async function change(settings: SettingsChange, shell: Shell<Flags>): Promise<vo
   const { nodes } = result;
   const rows = nodes.map(({ node, outcome, reason = '' }) => [node, outcome, reason]);
   printResult(shell, result, formatTable(rows));
-  const unsaved = nodes.filter(({ outcome, saved }) => outcome === 'changed' && !saved);
+  const unsaved = nodes.filter(({ saved }) => saved === false);
   if (unsaved.length > 0 && !shell.flags.json) {
     const names = unsaved.map(({ node }) => node).join(', ');
     warn(shell, `a restart undoes this on ${names}: only a writable data directory keeps a change`);

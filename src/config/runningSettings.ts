@@ -1,6 +1,9 @@
 /**
  * The settings of a running node. A dynamic setting has the value that was set at run time, or else
  * that of the configuration as it was last loaded. The others keep the values of the start.
+ *
+ * A store cannot gain arenas while it runs, so its memory has a maximum. If more is requested, the
+ * node has that maximum until it restarts.
  */
 import { isDeepStrictEqual } from 'node:util';
 import { InputError } from '../base/errors.js';
@@ -59,26 +62,50 @@ const textOf = (setting: EffectiveSetting): string =>
 const textsOf = (settings: readonly EffectiveSetting[]): Record<string, string> =>
   Object.fromEntries(settings.map((setting) => [setting.name, textOf(setting)]));
 
+/** Throws `InputError` if the settings do not fit each other. */
+function withSettings(config: Config, settings: readonly EffectiveSetting[]): Config {
+  const before = configOf(settingsOf(config), config.budget.limitBytes);
+  const after = configOf(settings, config.budget.limitBytes);
+  // The other fields stay: the program that started the node may have replaced some.
+  const changed = (Object.keys({ ...before, ...after }) as (keyof Config)[])
+    .filter((field) => !isDeepStrictEqual(before[field], after[field]))
+    .map((field) => [field, after[field]]);
+  return { ...config, ...Object.fromEntries(changed) };
+}
+
+function withMemoryAtMost(config: Config, value: number): Config {
+  if (config.memoryBytes <= value) return config;
+  const settings = settingsOf(config).map((it) => (it.name === 'memory' ? { ...it, value } : it));
+  return withSettings(config, settings);
+}
+
 /** Immutable, so that a change can be checked completely before it is applied. */
 export class RunningSettings {
+  /** The values in effect. */
   readonly config: Config;
+  /** The same object as `config`, unless it has more memory than the running store can have. */
+  readonly requested: Config;
+  readonly #maxMemoryBytes: number;
   readonly #loaded: Config;
   /** The values from run time that the data directory has. */
   readonly #saved: readonly EffectiveSetting[];
 
   constructor(
-    config: Config,
-    loaded = config.configured ?? config,
-    saved: readonly EffectiveSetting[] = settingsOf(config).filter(isFromRunTime),
+    requested: Config,
+    maxMemoryBytes = Number.POSITIVE_INFINITY,
+    loaded = requested.configured ?? requested,
+    saved: readonly EffectiveSetting[] = settingsOf(requested).filter(isFromRunTime),
   ) {
-    this.config = config;
+    this.config = withMemoryAtMost(requested, maxMemoryBytes);
+    this.requested = requested;
+    this.#maxMemoryBytes = maxMemoryBytes;
     this.#loaded = loaded;
     this.#saved = saved;
   }
 
   /** The values from run time, as `withChange` takes them. */
   get overrides(): Record<string, string> {
-    return textsOf(settingsOf(this.config).filter(isFromRunTime));
+    return textsOf(settingsOf(this.requested).filter(isFromRunTime));
   }
 
   /** Whether the data directory has exactly the `overrides`. */
@@ -86,9 +113,14 @@ export class RunningSettings {
     return isDeepStrictEqual(this.overrides, textsOf(this.#saved));
   }
 
+  /** Whether a restart would give the setting its requested value. */
+  survivesRestart(name: SettingName): boolean {
+    return this.#afterRestart(name).value === find(this.requested, name).value;
+  }
+
   /** The settings once their `overrides` have been saved. */
   asSaved(): RunningSettings {
-    return new RunningSettings(this.config, this.#loaded);
+    return new RunningSettings(this.requested, this.#maxMemoryBytes, this.#loaded);
   }
 
   /** The configuration as it was last loaded. */
@@ -130,23 +162,28 @@ export class RunningSettings {
     loaded: Config,
     choose: (current: EffectiveSetting) => EffectiveSetting | undefined,
   ): RunningSettings {
-    const { config } = this;
-    const settings = settingsOf(config).map((it) => choose(it) ?? find(loaded, it.name));
-    const before = configOf(settingsOf(config), config.budget.limitBytes);
-    const after = configOf(settings, config.budget.limitBytes);
-    // The other fields stay: the program that started the node may have replaced some.
-    const changed = (Object.keys({ ...before, ...after }) as (keyof Config)[])
-      .filter((field) => !isDeepStrictEqual(before[field], after[field]))
-      .map((field) => [field, after[field]]);
-    return new RunningSettings({ ...config, ...Object.fromEntries(changed) }, loaded, this.#saved);
+    const settings = settingsOf(this.requested).map((it) => choose(it) ?? find(loaded, it.name));
+    const requested = withSettings(this.requested, settings);
+    return new RunningSettings(requested, this.#maxMemoryBytes, loaded, this.#saved);
   }
 
-  /** The settings whose values differ from those in `before`, with the new values. */
+  /** The settings whose requested values differ from those in `before`, with the new values. */
   changesSince(before: RunningSettings): Record<string, string> {
-    const changed = settingsOf(this.config).filter(
-      ({ name, value }) => value !== find(before.config, name).value,
+    const changed = settingsOf(this.requested).filter(
+      ({ name, value }) => value !== find(before.requested, name).value,
     );
     return Object.fromEntries(changed.map((setting) => [setting.name, formatValue(setting)]));
+  }
+
+  /** Says why the node has less memory than was requested, and how it gets the rest. */
+  get shortfall(): string | undefined {
+    if (this.config === this.requested) return undefined;
+    const size = formatSizeExactly(this.requested.memoryBytes);
+    const wayOut = this.survivesRestart('memory') ? `for ${size}` : `with --memory ${size}`;
+    return (
+      `memory is now ${formatSizeExactly(this.config.memoryBytes)}, the most that this node has ` +
+      `reserved addresses for: restart it ${wayOut}`
+    );
   }
 
   /** The values of the safety settings that a restart would change. */

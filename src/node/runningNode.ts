@@ -27,10 +27,12 @@ import { RPC_TOPICS } from '../cluster/transport/rpc.js';
 import { bindHost } from '../config/bindAddress.js';
 import type { Config, ProtocolPorts } from '../config/config.js';
 import { openFilesMax } from '../config/machine.js';
-import { checkGrowth, eventRingBytes } from '../config/processBudget.js';
+import { eventRingBytes } from '../config/processBudget.js';
+import type { RunningSettings } from '../config/runningSettings.js';
 import { shutdownTimeoutMs } from '../config/shutdownTimes.js';
 import { runDelayReader } from '../metrics/runDelay.js';
 import { diskQueue } from '../persistence/disk/writeBehind.js';
+import { checkStoreFits } from '../persistence/storeOptions.js';
 import { limitsOf } from '../pipeline/sessions/limits.js';
 import { DRAINING, SERVING, SharedState } from '../pipeline/sharedState.js';
 import { DiskFailedError } from '../protocol/errors.js';
@@ -236,25 +238,28 @@ export class RunningNode {
     const { dataDir } = this.#config;
     return new SettingsAdmin({
       config: this.#config,
+      maxMemoryBytes: Math.max(this.#config.memoryBytes, this.#parts.store.maxMemoryBytes),
       view: this.#view,
       timers: systemTimers,
       log: this.#log,
       writeAudit: (event) => this.#parts.security.writeAudit(event),
-      apply: (next, previous) => this.#reconfigure(next, previous),
+      apply: (settings, before) => this.#reconfigure(settings, before),
       save: dataDir === undefined ? undefined : (values) => saveSettings(dataDir, values),
     });
   }
 
-  /** Resolves once all threads follow `next`. If it rejects, no setting has changed. */
-  async #reconfigure(next: Config, previous: Config): Promise<void> {
+  /** Resolves once all threads follow `settings`. If it rejects, no setting has changed. */
+  async #reconfigure(settings: RunningSettings, before: RunningSettings): Promise<void> {
     if (this.#closing !== undefined) throw new Error('the node is shutting down');
     const { store, security, dataLog } = this.#parts;
+    const { config: next, requested } = settings;
+    const previous = before.config;
     const { quotas = [] } = next;
     const hasNewQuotas = !isDeepStrictEqual(next.quotas, previous.quotas);
     const hasNewSize = next.memoryBytes !== previous.memoryBytes;
     // The steps that can fail come first.
-    const { configured } = this.#settings.current;
-    checkGrowth(next, Math.max(previous.memoryBytes, configured.memoryBytes));
+    const hasNewRequest = hasNewQuotas || requested.memoryBytes !== before.requested.memoryBytes;
+    if (hasNewRequest && requested !== next) checkStoreFits(requested, this.threads);
     if (hasNewQuotas) checkLogged(this.#config, next);
     if (hasNewQuotas || hasNewSize) store.checkSize(next.memoryBytes, quotas);
     if (previous.fsync === 'always' && next.fsync !== 'always')

@@ -4,7 +4,8 @@ import { type Config, feedBytes } from '../config/config.js';
 import { eventRingBytes } from '../config/processBudget.js';
 import { dataLogFolder } from '../config/stateFolder.js';
 import type { TierOptions } from '../store/arena.js';
-import type { StoreOptions } from '../store/store.js';
+import { discardMemory } from '../store/hugePages.js';
+import { Store, type StoreOptions } from '../store/store.js';
 import { TIER_MIN_VALUE_BYTES, TIER_VALUES_SHARE } from './format/location.js';
 
 /** One lane for the main thread, one per I/O thread, and one for data log jobs. */
@@ -47,4 +48,13 @@ export function storeOptions(config: Config, threads: number): StoreOptions {
   const countsSlots = config.cluster.gossipEnabled && (resp ?? respCluster) !== undefined;
   const events = { hasEvents: true, eventRingBytes: eventRingBytes(config.budget.limitBytes) };
   return { ...config, lanes, tier, ...feeds, countsSlots, ...events };
+}
+
+/**
+ * Throws `InputError` unless a node could start with this store. Only the core knows whether the
+ * threads and quotas fit, and an empty store takes little memory.
+ */
+export function checkStoreFits(config: Config, threads: number): void {
+  const { arenas } = Store.create(storeOptions(config, threads));
+  for (const { handle } of arenas) discardMemory(handle.memory, 0);
 }

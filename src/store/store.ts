@@ -180,17 +180,17 @@ export class Store {
     return this.#first.storeBytes * this.arenas.length;
   }
 
+  /** The most whole MiB that the arenas have reserved addresses for. */
+  get maxMemoryBytes(): number {
+    return Math.floor((this.arenas.length * this.geometry.maxStoreBytes) / MIB) * MIB;
+  }
+
   /** Throws `InputError` unless `resize` and `setQuotas` may be called with these. */
   checkSize(memoryBytes: number, quotas: readonly Quota[]): void {
     const { length } = this.arenas;
     const arenaBytes = this.#shareOf(memoryBytes);
-    if (arenaBytes > this.geometry.maxStoreBytes) {
-      const maxMib = Math.floor((length * this.geometry.maxStoreBytes) / MIB);
-      throw new InputError(
-        `memory can grow to at most ${maxMib}mb without a restart. Start the node with the new ` +
-          `memory, or with more arenas than ${length}.`,
-      );
-    }
+    if (arenaBytes > this.geometry.maxStoreBytes)
+      throw new InputError(`memory can grow to at most ${this.maxMemoryBytes / MIB}mb`);
     const minBytes = this.#first.smallestSizeFrom(arenaBytes);
     if (minBytes > arenaBytes) {
       throw new InputError(

@@ -3,8 +3,7 @@
 import { type EffectiveSetting, formatSettings } from '../../config/load.js';
 import { budgetWarning } from '../../config/processBudget.js';
 import { withSavedSettings } from '../../config/savedSettings.js';
-import { storeOptions } from '../../persistence/storeOptions.js';
-import { Store } from '../../store/store.js';
+import { checkStoreFits } from '../../persistence/storeOptions.js';
 import { loadCheckedConfig } from '../checkedConfig.js';
 import { type CliCommand, printResult, type Shell, warn } from '../context.js';
 import { defineNodeSettings } from '../nodeSettings.js';
@@ -28,8 +27,7 @@ type ConfigFlags = SettingFlags & { readonly check?: boolean };
 
 function check(shell: Shell<ConfigFlags>): void {
   const config = loadCheckedConfig(shell);
-  // Only the core knows whether the threads and quotas fit. An empty store takes little memory.
-  Store.create(storeOptions(config, config.threads));
+  checkStoreFits(config, config.threads);
   const warning = budgetWarning(config);
   if (warning !== undefined) warn(shell, warning);
   printResult(shell, { valid: true }, 'the configuration is valid');

@@ -17,7 +17,7 @@ interface ChangeProps {
 
 /** Throws unless every node has changed, so that the dialog stays open and names them. */
 export function describeChange(name: string, { nodes }: SettingsOutcome): string {
-  const changed = nodes.filter(({ outcome }) => outcome === 'changed').map(({ node }) => node);
+  const changed = nodes.filter(({ saved }) => saved !== undefined).map(({ node }) => node);
   const summary = `Changed ${name} on ${changed.join(', ') || 'no node'}.`;
   const problems = nodes.flatMap(({ node, reason }) => (reason ? [`${node}: ${reason}.`] : []));
   if (problems.length > 0) throw new Error([summary, ...problems].join(' '));

@@ -488,10 +488,13 @@ export const SettingsOutcome = z.object({
   nodes: listOf({
     node: string,
     outcome: z
-      .enum(['changed', 'refused', 'down', 'unknown'])
-      .describe('A node that is `down` was not asked. With `unknown`, it did not respond.'),
+      .enum(['changed', 'partial', 'refused', 'down', 'unknown'])
+      .describe(
+        'With `partial`, the node has changed, but gets a part of its memory only by a restart. ' +
+          'A node that is `down` was not asked. With `unknown`, it did not respond.',
+      ),
     reason: string.optional().describe('Unless the outcome is `changed`.'),
-    saved: z.boolean().optional().describe('With `changed`: whether a restart keeps the change.'),
+    saved: z.boolean().optional().describe('If it has changed: whether a restart keeps that.'),
   }),
 });
 

@@ -3,10 +3,9 @@ import { join } from 'node:path';
 import { expect, test, vi } from 'vitest';
 import type { PeerRpc } from '../../../src/admin/peerMethods.js';
 import { SettingsAdmin } from '../../../src/admin/settingsAdmin.js';
-import type { Config } from '../../../src/config/config.js';
+import { GIB, MIB } from '../../../src/base/sizes.js';
 import type { Flags } from '../../../src/config/layers.js';
 import { configFromFlags } from '../../../src/config/load.js';
-import { checkGrowth } from '../../../src/config/processBudget.js';
 import { DYNAMIC_SETTINGS } from '../../../src/config/runningSettings.js';
 import { withSavedSettings } from '../../../src/config/savedSettings.js';
 import { getSetting } from '../../../src/config/settings.js';
@@ -20,14 +19,16 @@ const ORIGIN = { user: 'ann', address: '10.0.0.1' };
 const BASE = { memory: '64mb', 'max-work': 5000 };
 
 function start(flags: Flags = {}, view = new ClusterView(), rpc?: object) {
-  const apply = vi.fn(async (_next: Config, _previous: Config) => {});
+  const apply = vi.fn(async () => {});
   const log = { debug: vi.fn(), info: vi.fn(), warn: vi.fn(), error: vi.fn() };
   const writeAudit = vi.fn();
   const config = withSavedSettings(configFromFlags({ ...BASE, ...flags }));
   const { dataDir } = config;
   const save = dataDir === undefined ? undefined : saveSettings.bind(undefined, dataDir);
   const timers = new ManualTimers();
-  const admin = new SettingsAdmin({ config, view, timers, log, writeAudit, apply, save });
+  const maxMemoryBytes = Math.max(config.memoryBytes, 3500 * MIB);
+  const deps = { config, maxMemoryBytes, view, timers, log, writeAudit, apply, save };
+  const admin = new SettingsAdmin(deps);
   admin.start(rpc as PeerRpc | undefined);
   const set = (settings: object) => admin.change({ settings }, ORIGIN);
   const describe = (name: string) => admin.current.describe().find((it) => it.name === name);
@@ -99,11 +100,32 @@ test('the queues get what a change of memory leaves, up to the memory limit', as
   expect(admin.current.config.budget).toEqual(
     configFromFlags({ ...flags, memory: '512mb' }).budget,
   );
-  checkGrowth(admin.current.config, 0);
-  await set({ memory: '1gb' });
-  expect(() => checkGrowth(admin.current.config, 0)).toThrow(/limit of 1gb: at most 6\d\dmb/);
-  const large = configFromFlags({ ...flags, 'memory-limit': '2gb', memory: '2gb' });
-  expect(() => checkGrowth(large, 0)).toThrow(/limit of 2gb: at most 1\d{3}mb/);
+  await expect(set({ memory: '1gb' })).rejects.toThrow(/limit of 1gb: at most 6\d\dmb/);
+  const large = start({ ...flags, 'memory-limit': '6gb' });
+  await expect(large.set({ memory: '6gb' })).rejects.toThrow(/limit of 6gb: at most 5\d{3}mb/);
+});
+
+test('memory grows as far as the store can, and to the requested size at a restart', async () => {
+  const flags = { 'memory-limit': '8gb', threads: 1, dataDir: tempDir() };
+  const { admin, set, describe } = start(flags);
+  const reason = expect.stringMatching(/^memory is now 3500mb, .* restart it for 4gb$/);
+  expect((await set({ memory: '4gb' })).nodes).toMatchObject([{ outcome: 'partial', reason }]);
+  expect((await set({ 'max-work': 7000 })).nodes).toMatchObject([{ outcome: 'changed' }]);
+  expect(admin.current.config.memoryBytes).toBe(3500 * MIB);
+  expect(describe('memory')).toMatchObject({ value: '3500mb', after_restart: '4gb' });
+  expect(start(flags).admin.current.config.memoryBytes).toBe(4 * GIB);
+  expect((await set({ memory: '3500mb' })).nodes).toMatchObject([{ outcome: 'changed' }]);
+  expect(start(flags).admin.current.config.memoryBytes).toBe(3500 * MIB);
+});
+
+test('without a data directory, the rest of the memory has to be configured', async () => {
+  const flags = { 'memory-limit': '8gb', threads: 1 };
+  const { admin, set, reload, log } = start(flags);
+  expect((await set({ memory: '4gb' })).nodes[0]?.reason).toContain('with --memory 4gb');
+  await set({ memory: null });
+  await reload({ ...flags, memory: '4gb', 'max-work': 7000 });
+  expect(admin.current.config).toMatchObject({ memoryBytes: 3500 * MIB, maxWork: 7000 });
+  expect(log.warn).toHaveBeenCalledWith({ settings: ['memory'] }, expect.any(String));
 });
 
 test('concurrent changes build on each other, but not on one that failed', async () => {

@@ -129,7 +129,8 @@ export async function setConfig(client: RespClient, args: Arguments): Promise<Re
   const change = (request: object) =>
     thread.handleAdmin('changeSettings', { request, origin: originOf(client.principal) });
   try {
-    await change({ settings, node: thread.view.name });
+    const [own] = (await change({ settings, node: thread.view.name })).nodes;
+    if (own?.outcome === 'partial') throw new Error(own.reason);
     if (settings[EVENTS] === undefined || !thread.view.hasPeers) return OK;
     // A client takes this node for the only server, but each node raises the events of its keys.
     const { nodes } = await change({ settings: { [EVENTS]: settings[EVENTS] } });
