@@ -9,13 +9,18 @@ export function backupFamilies({ backups, clock }: MetricSources): Family[] {
   const report = backups?.();
   if (report === undefined) return [];
   const { last, dueMs, problem } = report;
-  return prefixed(BACKUP_PREFIX, [
+  // A node that has just started knows no backup yet, and a time of 0 would look like an old one.
+  const ifKnown = (family: Family): Family => (last ? family : { ...family, samples: [] });
+  const ofLast = [
     scalar(
       'last_success_timestamp_seconds',
-      "Start of the cluster's last scheduled backup, or 0 if there is none",
+      "Start of the cluster's last scheduled backup",
       (last?.startedMs ?? 0) / MS_PER_S,
     ),
     scalar('last_size_bytes', 'Size of that backup', last?.bytes ?? 0),
+  ];
+  return prefixed(BACKUP_PREFIX, [
+    ...ofLast.map(ifKnown),
     scalar(
       'overdue_seconds',
       'Time since the next backup became due, or 0',

@@ -21,7 +21,7 @@ describe('the metrics of a node with all features enabled', () => {
         ...['--memory', '32mb', '--max-value', '1mb'],
         ...['--data-dir', join(folder, 'data'), '--tier', 'ssd:512mb'],
         ...['--cluster-key', 'ab'.repeat(32), '--remote', 'west=ws://127.0.0.1:1'],
-        ...['--backup-target', join(folder, 'backups')],
+        ...['--backup-target', folder],
         ...writeCertificate(folder, 'node', certificate),
       ],
     });
@@ -33,5 +33,6 @@ describe('the metrics of a node with all features enabled', () => {
       [...(cell ?? '').matchAll(/`(\w+)`/g)].map(([, name]) => name),
     );
     expect(documented.sort()).toEqual(exported.sort());
+    expect(text).not.toMatch(/^orlop_backup_last_\w+\S* 0$/m);
   });
 });
