@@ -118,7 +118,7 @@ fsync: everysec
 # tier: ssd:100gb
 
 # ---- Backups ------------------------------------------------------------------------------------
-# A folder, or s3://BUCKET/PATH. Without it, the cluster takes no backups by itself.
+# An existing folder, or s3://BUCKET/PATH. Without it, the cluster takes no backups by itself.
 # backup-target: /var/backups/orlop
 
 # The schedule is a cron expression, by default "0 3 * * *".

@@ -40,7 +40,7 @@ const COMMON_FLAGS = [
 const FLAGS_OF_A = [
   ...['--config', writeConfig(), '--data-dir', `${folder.path}/data`, '--resp-port', '0'],
   ...['--threads', '2', '--arenas', '2', '--memory', '128mb', '--max-value', '2mb'],
-  ...['--backup-target', `${folder.path}/backups`],
+  ...['--backup-target', folder.path],
   ...['--firewall-file', folder.write('firewall.yaml', 'per-user: { connections: 1000 }')],
 ];
 

@@ -1,7 +1,7 @@
 /** Backups on a file system. No call blocks the thread, because the folder may be remote. */
 import { once } from 'node:events';
 import { createReadStream, createWriteStream } from 'node:fs';
-import { mkdir, open, readdir, rename, rm, stat } from 'node:fs/promises';
+import { open, readdir, rename, rm, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import type { Writable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
@@ -59,9 +59,15 @@ export class FolderStorage implements BackupStorage {
     this.#signal = signal;
   }
 
-  /** Creates the folder if it is missing. `signal` ends the transfers. */
+  /**
+   * A missing folder is not created, because it may be on a volume that is not mounted. `signal`
+   * ends the transfers.
+   */
   static async open(folder: string, signal: AbortSignal): Promise<FolderStorage> {
-    await mkdir(folder, { recursive: true, mode: 0o700 });
+    await stat(folder).catch((error: unknown) => {
+      if (codeOf(error) !== 'ENOENT') throw error;
+      throw new Error(`the folder ${folder} does not exist: mount its volume, or create it`);
+    });
     return new FolderStorage(folder, signal);
   }
 

@@ -85,6 +85,7 @@ describe('the chart', () => {
 
   it.each([
     [{ existingClaim: 'nfs' }, '/backups/orlop', '"claimName":"nfs"'],
+    [{ existingClaim: 'nfs' }, '/backups/orlop', 'mkdir -p -m 700 /backups/orlop '],
     [{ s3Url: 's3://b/x', s3SecretName: 's3' }, 's3://b/x', '"secretRef":{"name":"s3"}'],
   ])('has the nodes take backups to %j', async (place, target, podText) => {
     const values = { backup: { enabled: true, ...place } };

@@ -94,7 +94,7 @@ resp-cluster: {{ int . }}
 {{- end }}
 {{- with .Values.backup }}
 {{- if .enabled }}
-{{- $target := .s3Url | default (printf "/backups/%s" (include "orlop.fullname" $)) }}
+{{- $target := .s3Url | default (include "orlop.backupFolder" $) }}
 {{- $_ := merge $defaults (dict "backup-target" $target "backup-schedule" .schedule
     "backup-time-zone" .timeZone "backup-keep" (int .keep)
     "backup-timeout" (printf "%ds" (int .activeDeadlineSeconds))) }}
@@ -163,4 +163,20 @@ securityContext:
   {{- toYaml . | nindent 2 }}
 {{- end }}
 {{- end }}
+{{- end }}
+
+{{- define "orlop.backupFolder" -}}
+/backups/{{ include "orlop.fullname" . }}
+{{- end }}
+
+{{/* A node does not create the folder. A failure here must not keep the cache from starting. */}}
+{{- define "orlop.backupFolderContainer" -}}
+name: backup-folder
+image: {{ include "orlop.image" . | quote }}
+imagePullPolicy: {{ .Values.image.pullPolicy }}
+command: [sh, -c, "mkdir -p -m 700 {{ include "orlop.backupFolder" . }} || true"]
+resources:
+  {{- toYaml .Values.resources | nindent 2 }}
+volumeMounts:
+  - {name: backups, mountPath: /backups}
 {{- end }}

@@ -47,7 +47,12 @@ spec:
             | nindent 8 }}
         {{- end }}
       {{- end }}
-      {{- with .Values.initContainers }}
+      {{- $initContainers := .Values.initContainers | default list }}
+      {{- if and .Values.backup.enabled .Values.backup.existingClaim }}
+      {{- $initContainers = append $initContainers (include "orlop.backupFolderContainer" .
+          | fromYaml) }}
+      {{- end }}
+      {{- with $initContainers }}
       initContainers:
         {{- range . }}
         {{- $context := .securityContext | default $.Values.securityContext }}

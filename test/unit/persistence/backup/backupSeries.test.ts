@@ -32,6 +32,13 @@ function emptyBackup(): Buffer {
   return Buffer.concat(chunks);
 }
 
+it('does not create a folder that is missing', async () => {
+  const mountPoint = tempDir();
+  const opening = FolderStorage.open(join(mountPoint, 'shop'), new AbortController().signal);
+  await expect(opening).rejects.toThrow('shop does not exist: mount its volume');
+  expect(readdirSync(mountPoint)).toEqual([]);
+});
+
 it('removes only its own old and unfinished backups', async () => {
   const { series, names } = await openSeries([...OLD, ...FOREIGN, `${OLD[1]}.0123456789ab.part`]);
   const saved = await series.add(NOW_MS, Readable.from([emptyBackup()]), 2);
