@@ -32,8 +32,10 @@ const root = fileURLToPath(new URL('..', import.meta.url));
 const UWS_ABIS = { 20: '115', 21: '120', 22: '127' };
 /** Those for which only the makers' release has binaries. */
 const OFFICIAL_ABIS = { 24: '137', 26: '147' };
-const OFFICIAL_URL =
-  'https://github.com/uNetworking/uWebSockets.js/archive/refs/tags/v20.67.0.tar.gz';
+/** Release v20.69.0. A commit names its content, whereas a tag can be moved. */
+const OFFICIAL_COMMIT = 'dddd8ffd1b2c28a66022160923ca92f064cdacb4';
+const OFFICIAL_REPOSITORY = 'https://github.com/uNetworking/uWebSockets.js';
+const OFFICIAL_URL = `${OFFICIAL_REPOSITORY}/archive/${OFFICIAL_COMMIT}.tar.gz`;
 const DOWNLOAD_TIMEOUT_MS = 300_000;
 const options = {
   uws: { type: 'string', default: OFFICIAL_URL },
