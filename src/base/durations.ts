@@ -59,8 +59,10 @@ export function formatDuration(durationMs: number): string {
   return `${Number(durationMs.toFixed(2))}ms`;
 }
 
-/** Like `formatDuration`, but falls back to milliseconds if rounding would lose precision. */
+/** Like `formatDuration`, but takes a smaller unit if rounding would lose precision: `100m`. */
 export function formatDurationExactly(durationMs: number): string {
   const short = formatDuration(durationMs);
-  return parseDuration(short) === durationMs ? short : `${durationMs}ms`;
+  if (parseDuration(short) === durationMs) return short;
+  const [unit, name] = STEPS.find(([stepMs]) => durationMs % stepMs === 0) ?? [1, 'ms'];
+  return `${durationMs / unit}${name}`;
 }

@@ -7,7 +7,7 @@
  */
 import { isDeepStrictEqual } from 'node:util';
 import { InputError } from '../base/errors.js';
-import { formatSizeExactly } from '../base/sizes.js';
+import { formatSize, formatSizeExactly, parseSize } from '../base/sizes.js';
 import { didYouMean } from '../base/suggestion.js';
 import type { Config, Origin } from './config.js';
 import { NONE } from './fields.js';
@@ -61,6 +61,10 @@ const textOf = (setting: EffectiveSetting): string =>
 
 const textsOf = (settings: readonly EffectiveSetting[]): Record<string, string> =>
   Object.fromEntries(settings.map((setting) => [setting.name, textOf(setting)]));
+
+/** Nodes compare this text, so it must stay as release 0.2.0 writes it. */
+const sharedSize = (bytes: number): string =>
+  parseSize(formatSize(bytes)) === bytes ? formatSize(bytes) : `${bytes}b`;
 
 /** Throws `InputError` if the settings do not fit each other. */
 function withSettings(config: Config, settings: readonly EffectiveSetting[]): Config {
@@ -212,10 +216,10 @@ export class RunningSettings {
     const { cluster, maxValueBytes, quotas = [] } = this.config;
     const quota = [...quotas]
       .sort((a, b) => a.database - b.database)
-      .map(({ database, bytes, mode }) => `${database}=${formatSizeExactly(bytes)}:${mode}`);
+      .map(({ database, bytes, mode }) => `${database}=${sharedSize(bytes)}:${mode}`);
     return {
       consistency: cluster.consistency,
-      'max-value': formatSizeExactly(maxValueBytes),
+      'max-value': sharedSize(maxValueBytes),
       'notify-keyspace-events': this.config.keyspaceEvents || 'none',
       quota: quota.join(',') || 'none',
     };

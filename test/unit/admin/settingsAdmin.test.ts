@@ -128,6 +128,14 @@ test('without a data directory, the rest of the memory has to be configured', as
   expect(log.warn).toHaveBeenCalledWith({ settings: ['memory'] }, expect.any(String));
 });
 
+test('the settings that must agree have the texts of release 0.2.0', () => {
+  const { shared } = start({ quota: '1=1025kb,2=1.5mb', 'max-value': '1100kb' }).admin.current;
+  expect(shared).toMatchObject({
+    quota: '1=1049600b:evict,2=1.5mb:evict',
+    'max-value': '1126400b',
+  });
+});
+
 test('concurrent changes build on each other, but not on one that failed', async () => {
   const { admin, set, apply } = start();
   apply.mockRejectedValueOnce(new Error('no room'));

@@ -65,6 +65,10 @@ describe('formatDuration', () => {
     expect(formatDuration(durationMs)).toBe(text);
   });
 
+  it.each(['100m', '25h', '1.5h', '1001ms'])('formats %s exactly as given', (text) => {
+    expect(formatDurationExactly(parseDuration(text))).toBe(text);
+  });
+
   it('round-trips through the exact format', () => {
     const anyDuration = fc.integer({ min: 0, max: 2 ** 42 });
     fc.assert(
