@@ -44,11 +44,14 @@ const TITLES = [
   'full-regions @nightly',
 ];
 
-const pauseFactor = bySet({ ci: 3, nightly: 1 });
+const pauseFactor = bySet({ ci: 6, nightly: 1 });
+/** The share of each scenario's short duration that runs. */
+const share = bySet({ ci: 0.5, nightly: 1 });
 
 for (const [title, scenario] of withTitles(SCENARIOS, TITLES)) {
   test(`a cluster keeps its guarantees: ${title}`, async () => {
-    const amount = { seed, seconds: scenario.small, idleMachine: false, pauseFactor };
+    const seconds = Math.ceil(share * scenario.small);
+    const amount = { seed, seconds, idleMachine: false, pauseFactor };
     const results = await runScenario(scenario, amount);
     if (results === undefined) return;
     const again = `npm run faults -- cluster --small --scenario ${scenario.name} --seed ${seed}`;

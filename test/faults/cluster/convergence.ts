@@ -1,7 +1,7 @@
 /** Final checks: all replicas converge, and no acknowledged write is missing. */
 import type { Client } from '../../../src/client/index.js';
 import { ABSENT, type Histories, type History, type ReadResult } from './history.js';
-import { type Nodes, until } from './nodes.js';
+import { type Nodes, until, whenAnswered } from './nodes.js';
 import type { Results } from './results.js';
 
 const CONCURRENCY = 32;
@@ -88,7 +88,8 @@ export async function checkQuorumReads(
   const keys = histories.acknowledged.filter(({ quorumVersion }) => quorumVersion > 0n);
   await forEachConcurrently(keys, async (history) => {
     const options = { level: 'quorum', timeoutMs: 20_000 } as const;
-    const found = await client.getWithMeta<string>(history.key, options);
+    // A stalled node can leave the others without a quorum for a while.
+    const found = await whenAnswered(() => client.getWithMeta<string>(history.key, options));
     const minVersion = history.quorumVersion;
     const seen = { version: found?.version ?? 0n, value: found?.value };
     const verdict = history.checkRead(seen, minVersion);

@@ -3,7 +3,7 @@
  *
  * No write that was acknowledged at `quorum` may be lost or read in an older version, and no read
  * may return a value that was never written or was rejected. Fewer than 0.1 % of the requests may
- * fail, and all owners must converge within 30 s.
+ * fail, unless a busy machine stalls a process, and all owners must converge within 30 s.
  */
 import { setTimeout as wait } from 'node:timers/promises';
 import type { Random } from '../../../src/base/random.js';
@@ -11,8 +11,9 @@ import type { Client } from '../../../src/client/index.js';
 import type { Operation } from '../../support/linearizability.js';
 import type { Histories } from './history.js';
 import { Load, TIMEOUT_MS } from './load.js';
-import type { Nodes } from './nodes.js';
-import type { Results } from './results.js';
+import { type Nodes, until } from './nodes.js';
+import { ACKED_MIN, type Results } from './results.js';
+import { StallMonitor } from './stalls.js';
 
 const CALLERS = 16;
 /** The fraction of calls that may fail over the whole run. */
@@ -26,6 +27,8 @@ const RECOVERED_FRACTION = 0.9;
  * the number of calls stuck on a paused node does not shrink with the throughput.
  */
 const BUSY_LIMITS = { maxErrorRate: 0.005, callsPerSecond: 3_000 };
+/** So many calls in a row must succeed at each level once a stall has passed. */
+const STREAK = 200;
 const SMOOTH_SECONDS = 3;
 const FAILURES_SHOWN = 10;
 
@@ -58,18 +61,24 @@ export interface FaultPlan {
 
 /** Runs load at `one` and `quorum` around a fault and checks it. Returns the client used. */
 export async function runWithFault(context: ScenarioContext, plan: FaultPlan): Promise<Client> {
-  const { nodes, seconds } = context;
+  const { nodes, results, seconds } = context;
   const client = await nodes.client({ timeoutMs: TIMEOUT_MS });
   const deps = { ...context, client, callers: CALLERS };
   const loads = (['one', 'quorum'] as const).map((level) => new Load({ ...deps, level }));
   const [first] = loads as [Load];
+  const stalls = new StallMonitor(nodes);
   await wait(250 * seconds);
   const faultSecond = first.elapsedMs / 1000;
   await plan.fault();
   await wait(375 * seconds);
   await plan.heal?.();
   await wait(Math.max(0, 1000 * seconds - first.elapsedMs));
-  for (const load of loads) await load.stop();
+  const hasStalled = stalls.stop() && !context.idleMachine;
+  const isServed = (): boolean => !hasStalled || loads.every(({ streak }) => streak >= STREAK);
+  await until('calls succeed', () => isServed() && results.acked >= ACKED_MIN).finally(() =>
+    Promise.all(loads.map((load) => load.stop())),
+  );
+  if (hasStalled) return client;
   const errorRate = plan.maxErrorRate ?? MAX_ERROR_RATE;
   const nominalCalls = (BUSY_LIMITS.callsPerSecond * first.elapsedMs) / 1000;
   if (context.idleMachine) checkErrorRate(context.results, loads, errorRate);

@@ -40,6 +40,8 @@ export class Load {
   readonly perSecond: number[] = [];
   readonly failures: Failure[] = [];
   calls = 0;
+  /** The calls that have succeeded since the last failure. */
+  streak = 0;
   readonly #deps: LoadDeps;
   readonly #startMs = performance.now();
   readonly #keys: string[] = [];
@@ -140,9 +142,11 @@ export class Load {
     const sentMs = performance.now();
     try {
       await work();
+      this.streak++;
       const second = Math.floor(this.elapsedMs / SECOND_MS);
       this.perSecond[second] = (this.perSecond[second] ?? 0) + 1;
     } catch (error) {
+      this.streak = 0;
       const { code, message, outcome } = error as OrlopError;
       if (code === 'NO_MASTER') this.#deps.nodes.noMaster.judge(undefined, sentMs, message);
       const reason = `${code}, ${outcome}: ${message}`;

@@ -68,6 +68,17 @@ export async function until(
   throw new Error(`timed out after ${Math.round(timeoutMs / 1000)} s waiting until ${description}`);
 }
 
+/** Repeats a request until it no longer fails, and returns its result. */
+export async function whenAnswered<T>(request: () => Promise<T>): Promise<T> {
+  for (const endMs = performance.now() + WAIT_TIMEOUT_MS; ; await wait(POLL_MS)) {
+    try {
+      return await request();
+    } catch (error) {
+      if (performance.now() > endMs) throw error;
+    }
+  }
+}
+
 export function nameOf(n: number): string {
   return 'abcdefg'[n] ?? `n${n}`;
 }

@@ -22,7 +22,7 @@ export function emptyResults(): Results {
 }
 
 /** A run with fewer acknowledged writes proves little. */
-const ACKED_MIN = 100;
+export const ACKED_MIN = 100;
 
 /** All failures of a run. Empty if it passed. */
 export function problemsOf(results: Results): string[] {

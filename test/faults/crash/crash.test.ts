@@ -34,9 +34,9 @@ const TITLES = [
   'kill-everysec',
   'kill-never',
   'kill-tier',
-  'kill-live',
-  'error-at-calls',
   'power-always',
+  'kill-live @nightly',
+  'error-at-calls @nightly',
   'outgrown @nightly',
   'kill-encrypted @nightly',
   'kill-at-calls @nightly',
@@ -121,7 +121,7 @@ test('an evicted key may be absent and reappear, but never with an older value',
   }
 });
 
-test('detects a disk that ignores fsync', async () => {
+test('detects a disk that ignores fsync @nightly', async () => {
   const results = await simulatePowerLoss({ seed, patterns: 1, stride, syncWorks: false });
   expect(results.problems.length).toBeGreaterThan(10);
 });

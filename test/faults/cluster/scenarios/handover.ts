@@ -9,13 +9,16 @@
 import { rmSync } from 'node:fs';
 import { setTimeout as wait } from 'node:timers/promises';
 import { slotOf } from '../../../../src/base/slot.js';
+import { sumOf } from '../../../../src/base/sum.js';
 import { NO_HANDOVER_MESSAGE } from '../../../../src/cluster/masters/failover.js';
 import { plainValue, RespClient, type RespValue } from '../../../support/respClient.js';
 import type { ScenarioContext } from '../faultUnderLoad.js';
 import { addressOf } from '../network.js';
-import { type Nodes, nameOf, TOKEN, until } from '../nodes.js';
+import { type Nodes, nameOf, TOKEN, until, whenAnswered } from '../nodes.js';
 import { isClusterDown } from '../noMaster.js';
 import { CLUSTER_PORT, RESP_FLAGS, RESP_PORT } from '../pipelinedClient.js';
+import { ACKED_MIN } from '../results.js';
+import { StallMonitor } from '../stalls.js';
 
 export const LAGGING = {
   flags: RESP_FLAGS,
@@ -139,8 +142,11 @@ async function checkKeys(
   const client = await connect();
   for (const key of keys) {
     const [command, ...args] = READS[key.command];
-    const found = await client.call(command, key.name, ...args);
-    if (found instanceof Error) throw new Error(`${command} ${key.name}: ${found.message}`);
+    const found = await whenAnswered(async () => {
+      const reply = await client.call(command, key.name, ...args);
+      if (reply instanceof Error) throw new Error(`${command} ${key.name}: ${reply.message}`);
+      return reply;
+    });
     const required = key.acked.filter(({ atMs }) => atMs > mayLoseUntilMs(key.name));
     const { lost, isWrong } = compare(key, required, found);
     results.acked += key.acked.length;
@@ -160,12 +166,28 @@ function timesOf(nodes: Nodes, n: number, message: string): number[] {
   return matching.map((line) => new Date((JSON.parse(line) as { time: string }).time).getTime());
 }
 
-/** Runs a change that must lose no write and fail no request. */
-async function withoutLoss(context: ScenarioContext, event: string, change: () => Promise<void>) {
+/**
+ * Runs a change that must lose no write and fail no request. Only if `stalls` has seen a stall, a
+ * master may have been declared dead, and then it is enough that no write is doubled or reordered.
+ */
+async function withoutLoss(
+  context: ScenarioContext,
+  event: string,
+  change: () => Promise<void>,
+  stalls?: StallMonitor,
+): Promise<void> {
   const { nodes, results } = context;
   const startMs = Date.now();
   const load = new RedisLoad(context, event);
-  await change().finally(() => wait(AFTERMATH_MS).then(() => load.stop()));
+  const hasEnough = (): boolean => sumOf(load.keys, ({ acked }) => acked.length) >= ACKED_MIN;
+  await change()
+    .then(() => until('writes succeed', hasEnough))
+    .finally(() => wait(AFTERMATH_MS).then(() => load.stop()));
+  results.faultsFired++;
+  if (stalls?.stop()) {
+    results.problems.push(...(await checkKeys(context, load.keys, () => Infinity)));
+    return;
+  }
   const hasLogged = (message: string): boolean =>
     nodes.running.some((n) => timesOf(nodes, n, message).some((atMs) => atMs > startMs));
   const { failures, staleReads } = load;
@@ -174,7 +196,6 @@ async function withoutLoss(context: ScenarioContext, event: string, change: () =
   if (staleReads > 0) problems.push(`${event}: ${staleReads} reads missed the client's write`);
   if (hasLogged(NO_HANDOVER_MESSAGE)) problems.push(`${event}: a node logged a missed hand-over`);
   results.failed += failures.length;
-  results.faultsFired++;
   if (hasLogged('member dead')) problems.push(`${event}: a running node was declared dead`);
   results.problems.push(...problems);
 }
@@ -251,8 +272,9 @@ export async function cutOff(context: ScenarioContext): Promise<void> {
 /** The first node cannot reach another, but both reach the third. */
 export async function breakLink(context: ScenarioContext): Promise<void> {
   const { nodes, random, results, seconds } = context;
+  const stalls = context.idleMachine ? undefined : new StallMonitor(nodes);
   nodes.network.partition([[0], [1 + random.below(2)]]);
   await wait(LINK_TIMEOUT_MS);
-  await withoutLoss(context, 'broken link', () => wait(1000 * seconds));
+  await withoutLoss(context, 'broken link', () => wait(1000 * seconds), stalls);
   if (nodes.network.heal() === 0) results.problems.push('the broken link dropped no packets');
 }

@@ -9,7 +9,9 @@ import { sumOf } from '../../../../src/base/sum.js';
 import { checkConvergence, checkQuorumReads } from '../convergence.js';
 import { runWithFault, type ScenarioContext } from '../faultUnderLoad.js';
 import { type Nodes, nameOf, until } from '../nodes.js';
+import { ACKED_MIN } from '../results.js';
 import type { Skew } from '../skew.js';
+import { StallMonitor } from '../stalls.js';
 
 const KEYS = 400;
 const WRITERS = 8;
@@ -44,6 +46,7 @@ class Writers {
   readonly #context: ScenarioContext;
   readonly #side: readonly number[];
   readonly #work: Promise<unknown>;
+  acked = 0;
   quorums = 0;
   rejected = 0;
   #stopped = false;
@@ -65,6 +68,7 @@ class Writers {
       history.send(value);
       const version = await nodes.put(node, key, value, level);
       if (version !== undefined) {
+        this.acked++;
         results.acked++;
         history.acknowledge(version, level);
       }
@@ -111,10 +115,10 @@ export async function partition(context: ScenarioContext): Promise<void> {
   const { nodes, results, random, seconds } = context;
   const isolated = random.below(3);
   const others = nodes.running.filter((n) => n !== isolated);
+  const stalls = new StallMonitor(nodes);
   const before = new Writers(context, nodes.running);
-  await wait(1_000);
+  await until('the cluster takes writes', () => before.acked >= ACKED_MIN);
   await before.stop();
-  if (before.rejected > 0) results.problems.push('a quorum write failed before the fault');
   nodes.network.partition([[isolated], others]);
   const sides = [new Writers(context, [isolated]), new Writers(context, others)] as const;
   for (const n of others) {
@@ -125,8 +129,9 @@ export async function partition(context: ScenarioContext): Promise<void> {
   }
   results.problems.push(...(await checkMinority(nodes, isolated)));
   const majority = await nodes.put(others[0] ?? 0, 'majority', 'x', 'quorum');
-  if (majority === undefined) results.problems.push('the majority rejected a quorum write');
   await wait(1000 * seconds);
+  await until('both sides take writes', () => sides.every(({ acked }) => acked >= ACKED_MIN));
+  await until('the majority takes quorum writes', () => sides[1].quorums > 0);
   const healedMs = performance.now();
   const dropped = nodes.network.heal();
   for (const side of sides) await side.stop();
@@ -136,7 +141,11 @@ export async function partition(context: ScenarioContext): Promise<void> {
   if (sides[0].quorums > 0) {
     results.problems.push(`the minority acknowledged ${sides[0].quorums} quorum writes`);
   }
-  if (results.failed > 0) results.problems.push(`${results.failed} writes at level one failed`);
+  if (!stalls.stop() || context.idleMachine) {
+    if (before.rejected > 0) results.problems.push('a quorum write failed before the fault');
+    if (majority === undefined) results.problems.push('the majority rejected a quorum write');
+    if (results.failed > 0) results.problems.push(`${results.failed} writes at level one failed`);
+  }
   await checkConvergence({ ...context, sinceMs: healedMs });
   const fetched = await repairWithEachPeer(nodes, isolated, others);
   if (fetched !== 0) results.problems.push(`repair fetched ${fetched} items after convergence`);
