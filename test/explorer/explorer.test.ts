@@ -7,7 +7,7 @@
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { seededRandom } from '../../src/base/random.js';
 import { effort, seed } from '../support/seed.js';
-import { bySet, nightlyAfterFirst } from '../support/sets.js';
+import { bySet, nightlyAfterFirst, sampleOf } from '../support/sets.js';
 import { STATUS } from '../support/wire.js';
 import { instrumentedCore } from './cores.js';
 import { Explorer, Failure } from './explorer.js';
@@ -41,12 +41,9 @@ function boundOf(scenario: Scenario): number {
   return isFullBound ? own : Math.min(own, 1);
 }
 
-/** CI runs every scenario on the debug build, and enumerates a seed-dependent part of them. */
-function scenariosOf(build: string): Scenario[] {
-  const share = bySet({ ci: SHARE_MAX, nightly: 1 });
-  if (build === 'debug' || (SCENARIO ?? BUILD ?? BOUND) !== undefined) return scenarios;
-  return scenarios.filter((_, index) => (index + seed) % share === 0);
-}
+/** Most of the cost of a scenario is its setup, so plain CI saves by running fewer of them. */
+const isChosen = (SCENARIO ?? BUILD ?? BOUND) !== undefined;
+const explored = isChosen ? scenarios : sampleOf(scenarios, 2);
 
 const totals = { scenarios: 0, schedules: 0, orders: 0, drawn: 0 };
 
@@ -86,7 +83,7 @@ afterAll(() => {
 });
 
 describe.each(builds)('thread interleavings in the core (%s)', (build) => {
-  test.each(scenariosOf(build))('$name', (scenario) => {
+  test.each(explored)('$name', (scenario) => {
     const explorer = new Explorer(instrumentedCore(build), scenario);
     try {
       explore(explorer, scenario, build);

@@ -2,15 +2,15 @@
 import { describe, expect, test } from 'vitest';
 import { POLICIES } from '../../src/config/config.js';
 import { TINY_TREES } from '../support/collections.js';
-import { DRAWS_MAX, effort, replayLine, seed } from '../support/seed.js';
-import { bySet } from '../support/sets.js';
+import { DRAWS_MAX, effort, replayLine, steadySeed } from '../support/seed.js';
+import { bySet, nightlyAfterFirst } from '../support/sets.js';
 import { CollectionRun, DATABASE, type RunOptions } from './support/collectionRun.js';
 
 const STEPS = Math.ceil(bySet({ quick: 1000, nightly: 30_000 }) * effort);
 const TINY = { treeShape: TINY_TREES };
 
 function play(options: Omit<RunOptions, 'steps'>, steps = STEPS, draw = 0): CollectionRun {
-  const run = new CollectionRun({ steps, ...options }, seed + draw);
+  const run = new CollectionRun({ steps, ...options }, steadySeed + draw);
   try {
     run.play();
   } catch (cause) {
@@ -38,7 +38,10 @@ describe('collections agree with the model', () => {
   });
 });
 
-describe.each(POLICIES)('under %s, with a flood and failing allocations', (policy) => {
+/** Only the first is sure to evict a collection. */
+const policies = nightlyAfterFirst([...new Set(['fifo', ...POLICIES] as const)]);
+
+describe.each(policies)('under %s, with a flood and failing allocations', (policy) => {
   const flooded = { members: 120, flood: 4000, faultOneIn: 20 };
   const store = { ...TINY, policy, memoryBytes: 450_000 };
 

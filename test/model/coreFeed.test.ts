@@ -3,6 +3,7 @@ import { describe, expect, test } from 'vitest';
 import { seededRandom } from '../../src/base/random.js';
 import { MIB, Rig } from '../support/rig.js';
 import { checkProperty, seed } from '../support/seed.js';
+import { nightlyAfterFirst } from '../support/sets.js';
 import { FLAG, OP, type Request, type Response } from '../support/wire.js';
 import { LastChanges, mergeOf, readChanges } from './support/replay.js';
 import {
@@ -60,7 +61,7 @@ const shape = ({ status, version, ttlMs, encoding, value }: Response) => ({
   value: value && Buffer.from(value).toString('hex'),
 });
 
-describe.each(['debug', 'release'] as const)('the feed (%s)', (build) => {
+describe.each(nightlyAfterFirst(['debug', 'release']))('the feed (%s)', (build) => {
   const options = { build, memoryBytes: 8 * MIB, segmentBytes: 65_536, maxValueBytes: 65_536 };
 
   test('reproduces the store when replayed in any order, with duplicates', () => {

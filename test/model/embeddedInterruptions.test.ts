@@ -31,7 +31,7 @@ async function run(arenas: number): Promise<void> {
   const common = {
     handle: cache.handle(),
     counterHandle: counters.handle(),
-    wanted: effort * bySet({ quick: 15, nightly: 300 }),
+    wanted: effort * bySet({ quick: 6, nightly: 300 }),
     clears: new Int32Array(new SharedArrayBuffer(8)),
   };
   const reports = await Promise.all([
@@ -75,7 +75,7 @@ test.each(policies)('interrupted evictions lose no memory under %s', (policy) =>
     return new Set(cache.scan()).size;
   };
   const capacity = measureCapacity();
-  for (let round = 0; round < effort * bySet({ quick: 300, nightly: 1500 }); round++) {
+  for (let round = 0; round < effort * bySet({ quick: 150, nightly: 1500 }); round++) {
     work();
     repeatUntilTimeout(1, work);
   }

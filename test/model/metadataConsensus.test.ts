@@ -1,12 +1,13 @@
 import { describe, expect, test } from 'vitest';
 import { seededRandom } from '../../src/base/random.js';
 import { seed as SEED } from '../support/seed.js';
+import { bySet } from '../support/sets.js';
 import { MUTANTS } from './support/consensus/mutants.js';
 import { ConsensusWorld, type Mutant, Violation } from './support/consensus/world.js';
 
 /** Mutants validate the test itself, so they start from a fixed seed that is known to find them. */
 const MUTANT_SEED = Number(process.env.RING_SEED ?? 1);
-const RUNS = Number(process.env.RING_RUNS ?? 150);
+const RUNS = Number(process.env.RING_RUNS ?? bySet({ ci: 50, nightly: 150 }));
 const STEPS = 1500;
 const HEALING_ROUNDS = 120;
 

@@ -1,7 +1,7 @@
 import { setImmediate } from 'node:timers/promises';
 import { runInNewContext } from 'node:vm';
 import { expect, test } from 'vitest';
-import { replayLine, seed } from '../support/seed.js';
+import { DRAWS_MAX, replayLine, seed } from '../support/seed.js';
 import { bySet } from '../support/sets.js';
 import { wallLimit } from '../support/wallLimit.js';
 import { Round, STORES, Totals } from './support/redisFuzz/round.js';
@@ -14,6 +14,13 @@ const ROUNDS_MIN = STORES.length * bySet({ quick: 1, nightly: 30 });
 const STEPS = 500;
 /** A round takes about a second. */
 const HANG_MS = wallLimit(120_000);
+/** The rounds go on until each of these counts is exceeded. */
+const COUNTS = [
+  ['servedTransactions', 5],
+  ['forwardedCalls', 5],
+  ['cuts', 1000],
+  ['malformedValues', 50],
+] as const;
 
 function play(roundSeed: number, totals: Totals): void {
   const round = new Round(roundSeed, totals);
@@ -41,10 +48,13 @@ test('hostile Redis commands and stored values do no harm', {
 }, async () => {
   const totals = new Totals();
   const endMs = performance.now() + CAMPAIGN_MS;
-  const unsuccessful = (): string[] =>
-    totals.rows.filter(({ successes }) => successes === 0).map(({ name }) => name);
+  const uncovered = (): string[] => [
+    ...totals.rows.filter(({ successes }) => successes === 0).map(({ name }) => name),
+    ...COUNTS.filter(([name, least]) => totals[name] <= least).map(([name]) => name),
+  ];
   const isEnough = (): boolean =>
-    totals.rounds >= (unsuccessful().length > 0 ? 4 : 1) * ROUNDS_MIN && performance.now() >= endMs;
+    totals.rounds >= (uncovered().length > 0 ? DRAWS_MAX : 1) * ROUNDS_MIN &&
+    performance.now() >= endMs;
   try {
     while (!isEnough()) {
       play(seed + totals.rounds, totals);
@@ -53,9 +63,5 @@ test('hostile Redis commands and stored values do no harm', {
   } finally {
     if (CAMPAIGN_MS > 0) process.stdout.write(`seed ${seed}: ${totals}\n`);
   }
-  expect(unsuccessful(), replayLine(FILE)).toEqual([]);
-  expect(totals.servedTransactions).toBeGreaterThan(5);
-  expect(totals.forwardedCalls).toBeGreaterThan(5);
-  expect(totals.cuts).toBeGreaterThan(1000);
-  expect(totals.malformedValues).toBeGreaterThan(50);
+  expect(uncovered(), replayLine(FILE)).toEqual([]);
 });

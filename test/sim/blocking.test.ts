@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { OP_CALL, RESPONSE_OPCODE_AT } from '../../src/protocol/wire.js';
 import type { Strategy } from '../../src/topology/topology.js';
+import { nightlyAfterFirst } from '../support/sets.js';
 import { RespSocket } from './respSocket.js';
 import { ScriptedCluster, SECOND_MS } from './scriptedCluster.js';
 
@@ -38,20 +39,23 @@ async function elementsOf(sockets: readonly RespSocket[]): Promise<string> {
   return elements;
 }
 
-describe.each(['multi-master', 'primary-replica', 'chain'] as const)('under %s', (strategy) => {
-  it.each(['one', 'quorum'] as const)(
-    'waiters keep their order through renewals at %s',
-    async (level) => {
-      const cluster = new Cluster(strategy);
-      for (const node of cluster.nodes.values()) node.setDefaultLevel(level);
-      const sockets = await cluster.block('d', 'b', 'a', 'c', 'd');
-      await cluster.run(15 * SECOND_MS);
-      expect(await cluster.command('a', 'rpush', ...'123456')).toBe(':6');
-      expect(await elementsOf(sockets)).toBe('12345');
-      expect(await cluster.command('b', 'lrange', '0', '-1')).toBe('*1 $1 6');
-    },
-  );
-});
+describe.each(nightlyAfterFirst(['multi-master', 'primary-replica', 'chain']))(
+  'under %s',
+  (strategy) => {
+    it.each(['one', 'quorum'] as const)(
+      'waiters keep their order through renewals at %s',
+      async (level) => {
+        const cluster = new Cluster(strategy);
+        for (const node of cluster.nodes.values()) node.setDefaultLevel(level);
+        const sockets = await cluster.block('d', 'b', 'a', 'c', 'd');
+        await cluster.run(15 * SECOND_MS);
+        expect(await cluster.command('a', 'rpush', ...'123456')).toBe(':6');
+        expect(await elementsOf(sockets)).toBe('12345');
+        expect(await cluster.command('b', 'lrange', '0', '-1')).toBe('*1 $1 6');
+      },
+    );
+  },
+);
 
 it('a waiter reaches its master through another node', async () => {
   const cluster = new Cluster();

@@ -82,7 +82,7 @@ class Fixture {
 
 afterEach(() => freeWorlds());
 
-describe.each(['multi-master', 'primary-replica'])('%s', (strategy) => {
+describe.each(nightlyAfterFirst(['multi-master', 'primary-replica']))('%s', (strategy) => {
   it('an orderly stop delivers its writes even after the drain timeout', async () => {
     const fixture = await Fixture.start(0, strategy);
     const { cluster } = fixture;
@@ -136,7 +136,7 @@ it('a returning node gets the writes whose hints are lost, without a hash tree',
   expect([fixture.nodesWith('missed 0'), fixture.total('trees')]).toEqual([['n2', 'n3'], trees]);
 });
 
-it('periodic repair finds a planted difference, with one tree for all peers', async () => {
+it('periodic repair finds a planted difference, with one tree for all peers @nightly', async () => {
   const fixture = await Fixture.start(2_000);
   const { cluster } = fixture;
   const { version } = cluster.node('n2').peek('old 7');

@@ -215,18 +215,20 @@ describe('every Redis command on keys', () => {
   });
 
   // A primary misses no writes.
-  it.each([
-    ['multi-master', 'quorum', 'in a script', 'd', ['b', 'c']],
-    ['primary-replica', 'all', 'in a transaction', 'b', OWNERS],
-    ...nightlyAfterFirst([
-      ['multi-master', 'quorum', 'alone', 'a', ['b', 'c']],
-      ['multi-master', 'quorum', 'alone', 'd', ['b', 'c']],
-      ['multi-master', 'quorum', 'in a transaction', 'b', ['b', 'c']],
-      ['multi-master', 'all', 'alone', 'b', ['c']],
-      ['primary-replica', 'quorum', 'alone', 'd', OWNERS],
-      ['chain', 'quorum', 'alone', 'b', OWNERS],
+  it.each(
+    nightlyAfterFirst([
+      ['multi-master', 'quorum', 'in a script', 'd', ['b', 'c']],
+      ['primary-replica', 'all', 'in a transaction', 'b', OWNERS],
+      ...nightlyAfterFirst([
+        ['multi-master', 'quorum', 'alone', 'a', ['b', 'c']],
+        ['multi-master', 'quorum', 'alone', 'd', ['b', 'c']],
+        ['multi-master', 'quorum', 'in a transaction', 'b', ['b', 'c']],
+        ['multi-master', 'all', 'alone', 'b', ['c']],
+        ['primary-replica', 'quorum', 'alone', 'd', OWNERS],
+        ['chain', 'quorum', 'alone', 'b', OWNERS],
+      ]),
     ]),
-  ] as const)('%s at %s, %s, through %s', async (strategy, level, form, id, holders) => {
+  )('%s at %s, %s, through %s', async (strategy, level, form, id, holders) => {
     const cluster = await new Cluster(strategy).createFixtures();
     cluster.setLevel(level);
     for (const command of KEYSPACE_COMMANDS) {
@@ -244,10 +246,12 @@ describe('every Redis command on keys', () => {
     }
   });
 
-  it.each([
-    ['quorum', ['b', 'c']],
-    ['all', ['c']],
-  ] as const)('is refused at %s without %s, and changes nothing', async (level, down) => {
+  it.each(
+    nightlyAfterFirst([
+      ['quorum', ['b', 'c']],
+      ['all', ['c']],
+    ]),
+  )('is refused at %s without %s, and changes nothing', async (level, down) => {
     // With five nodes, `a` keeps its lease, so only the level can be the reason.
     const cluster = await new Cluster('multi-master', 'de').createFixtures();
     cluster.setLevel(level);

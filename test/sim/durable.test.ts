@@ -60,19 +60,22 @@ describe('no request fails', () => {
   });
 
   const strategies = nightlyAfterFirst(['multi-master', 'primary-replica', 'chain']);
-  it.each(strategies)('while one node grows to four and then leaves, %s', async (strategy) => {
-    const fixture = await Fixture.start(1, { strategy });
-    const { cluster, workload, world } = fixture;
-    const [first = ''] = cluster.members;
-    await workload.work(3_000);
-    for (let n = 0; n < 3; n++) await fixture.startUnderLoad(world.addHost().id);
-    await fixture.expectNoFailure();
-    cluster.node(first).cluster.metadata.propose({ kind: 'setWeight', id: first, weight: 0 });
-    await workload.work(500);
-    await fixture.expectNoFailure();
-    await cluster.stop(first, 'SIGKILL');
-    await workload.check();
-  });
+  it.each(strategies)(
+    'while one node grows to four and then leaves, %s @nightly',
+    async (strategy) => {
+      const fixture = await Fixture.start(1, { strategy });
+      const { cluster, workload, world } = fixture;
+      const [first = ''] = cluster.members;
+      await workload.work(3_000);
+      for (let n = 0; n < 3; n++) await fixture.startUnderLoad(world.addHost().id);
+      await fixture.expectNoFailure();
+      cluster.node(first).cluster.metadata.propose({ kind: 'setWeight', id: first, weight: 0 });
+      await workload.work(500);
+      await fixture.expectNoFailure();
+      await cluster.stop(first, 'SIGKILL');
+      await workload.check();
+    },
+  );
 
   it.each(strategies)(
     'from two copies to three and back, with restarts, %s @nightly',

@@ -54,7 +54,7 @@ async function withStaleOwner(stale: number, largeKeys: readonly string[] = []) 
   return { fixture, cluster, owners, a, b, findLost };
 }
 
-it.each([0, ...nightlyAfterFirst([1, 2])])(
+it.each(nightlyAfterFirst([0, 1, 2]))(
   'keeps each write that one of two salvaged logs has, if owner %i is stale',
   async (stale) => {
     const { cluster, a, b, findLost } = await withStaleOwner(stale);
@@ -65,7 +65,7 @@ it.each([0, ...nightlyAfterFirst([1, 2])])(
   },
 );
 
-it.each([2, ...nightlyAfterFirst([0])])(
+it.each(nightlyAfterFirst([2, 0]))(
   'fills the only salvaged log in from an older copy, if owner %i is stale',
   async (stale) => {
     const { cluster, a, b, findLost } = await withStaleOwner(stale);

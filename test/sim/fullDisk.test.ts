@@ -12,6 +12,7 @@ import {
   OP_SCAN,
   OP_SET,
 } from '../../src/protocol/wire.js';
+import { nightlyAfterFirst } from '../support/sets.js';
 import { type CallResult, Cluster } from './cluster.js';
 import { ScriptedCluster } from './scriptedCluster.js';
 import { World } from './world.js';
@@ -64,7 +65,7 @@ class DiskCluster extends Cluster {
   }
 }
 
-describe.each(STRATEGIES)('%s', (strategy) => {
+describe.each(nightlyAfterFirst(STRATEGIES))('%s', (strategy) => {
   // The first node is the controller, which has to hand over that role too.
   it.each([
     ['a full disk', 3, STATUS.DISK_FULL, false],

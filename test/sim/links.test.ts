@@ -97,12 +97,14 @@ test('a link that keeps failing soon moves no role any more @nightly', () => {
   fleet.expectHealthy('abc');
 });
 
-test.each<[PathFault, string]>([
-  ['connections', 'ab'],
-  ['connections', 'ab ba'],
-  ['largeSegments', 'ab ac'],
-  ['connections', 'ba ca'],
-])('strong keys are served when %s fail on the paths %s', (fault, paths) => {
+test.each(
+  nightlyAfterFirst<[PathFault, string]>([
+    ['connections', 'ab'],
+    ['connections', 'ab ba'],
+    ['largeSegments', 'ab ac'],
+    ['connections', 'ba ca'],
+  ]),
+)('strong keys are served when %s fail on the paths %s', (fault, paths) => {
   const fleet = new Fleet('abc');
   const address = (id = ''): string => addressOf(fleet.world.host(id));
   for (const [from, to] of paths.split(' '))

@@ -4,6 +4,7 @@ import { seededRandom } from '../../src/base/random.js';
 import { FLAG_DELTA, OP_INCR } from '../../src/protocol/wire.js';
 import type { Strategy } from '../../src/topology/topology.js';
 import { seed } from '../support/seed.js';
+import { nightlyAfterFirst } from '../support/sets.js';
 import { RespSocket } from './respSocket.js';
 import { ScriptedCluster, SECOND_MS } from './scriptedCluster.js';
 
@@ -51,12 +52,14 @@ it.each([
   expect(await get()).toBe(1);
 });
 
-describe.each([
-  ['multi-master', 'b'],
-  ['multi-master', 'd'],
-  ['primary-replica', 'b'],
-  ['chain', 'd'],
-] as const)('under %s, through node %s', (strategy, id) => {
+describe.each(
+  nightlyAfterFirst([
+    ['multi-master', 'b'],
+    ['multi-master', 'd'],
+    ['primary-replica', 'b'],
+    ['chain', 'd'],
+  ]),
+)('under %s, through node %s', (strategy, id) => {
   it(`a read sees the writes through its node on other connections (SEED=${seed})`, async () => {
     const { cluster, key, run, get } = await start(strategy, id);
     const random = seededRandom(seed);

@@ -199,7 +199,7 @@ it('a renewal is proposed while other writes wait for room in the log', () => {
   expect(lastIndex()).toBe(before + 1);
 });
 
-const SEEDS = Array.from({ length: bySet({ ci: 2, nightly: 50 }) }, (_, n) => n + 1);
+const SEEDS = Array.from({ length: bySet({ ci: 1, nightly: 50 }) }, (_, n) => n + 1);
 
 it.each(SEEDS)('holders never overlap under faults, and tokens grow: seed %i', async (seed) => {
   const script = new Contention(seed, 'abc');

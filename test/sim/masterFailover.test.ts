@@ -3,6 +3,7 @@ import { afterEach, describe, expect, it } from 'vitest';
 import type { Flags } from '../../src/config/layers.js';
 import { STATUS } from '../../src/protocol/status.js';
 import { FLAG_IF_ABSENT, OP_INCR, OP_SET } from '../../src/protocol/wire.js';
+import { nightlyAfterFirst } from '../support/sets.js';
 import { Fleet } from './fleet.js';
 import { addressOf } from './memberNode.js';
 import { freeWorlds } from './world.js';
@@ -116,7 +117,7 @@ it('a successor whose link to the master was broken does not continue from its o
   fixture.expectNoLoss();
 });
 
-it.each([4_500, 15_000])(
+it.each(nightlyAfterFirst([4_500, 15_000]))(
   'nor does one that the master could not reach for %i ms, although its own link worked',
   (forMs) => {
     const fixture = new CounterFixture();

@@ -3,7 +3,7 @@
  */
 
 import { describe, expect, it } from 'vitest';
-import { bySet } from '../support/sets.js';
+import { bySet, nightlyAfterFirst } from '../support/sets.js';
 import { addressOf } from './memberNode.js';
 import {
   GossipCluster,
@@ -15,7 +15,7 @@ import {
 import { testAllSeeds } from './seeds.js';
 
 const KILLS = 100;
-const SIZES = bySet({ ci: [3, 7], nightly: [3, 7, 100] });
+const SIZES = bySet({ ci: [3], nightly: [3, 7, 100] });
 const HOURS = bySet({ ci: 1, nightly: 20 });
 const JOINS = bySet({ ci: [1], nightly: [1, 2, 3, 4, 5] });
 const HOUR_MS = 3_600_000;
@@ -80,26 +80,29 @@ describe('an overloaded cluster', () => {
   });
 });
 
-describe.each([2_000, 10_000, 300_000])('with a failure timeout of %i ms', (timeoutMs) => {
-  it.each([2, 3, 7])('one of %i nodes survives a pause of that length', (nodes) => {
-    const cluster = new GossipCluster(1, nodes, 10_000, timeoutMs);
-    const states = new Set<string>();
-    for (const { gossip } of cluster.nodes.values())
-      gossip.onChange(({ state }) => states.add(state));
-    cluster.world.host('n1').pause(timeoutMs);
-    cluster.world.run(3 * timeoutMs);
-    expect(states).toEqual(new Set(['suspect', 'alive']));
-  });
+describe.each(nightlyAfterFirst([10_000, 2_000, 300_000]))(
+  'with a failure timeout of %i ms',
+  (timeoutMs) => {
+    it.each([2, 3, 7])('one of %i nodes survives a pause of that length', (nodes) => {
+      const cluster = new GossipCluster(1, nodes, 10_000, timeoutMs);
+      const states = new Set<string>();
+      for (const { gossip } of cluster.nodes.values())
+        gossip.onChange(({ state }) => states.add(state));
+      cluster.world.host('n1').pause(timeoutMs);
+      cluster.world.run(3 * timeoutMs);
+      expect(states).toEqual(new Set(['suspect', 'alive']));
+    });
 
-  it.each([2, 3, 7])('one of %i nodes is declared dead within 2.5 times as long', (nodes) => {
-    const cluster = new GossipCluster(1, nodes, 10_000, timeoutMs);
-    cluster.kill(cluster.world.host('n1'));
-    cluster.world.run(timeoutMs);
-    expect(cluster.countSeenAs('n1', 'dead')).toBe(0);
-    cluster.world.run(1.5 * timeoutMs);
-    expect(cluster.countSeenAs('n1', 'dead')).toBe(nodes - 1);
-  });
-});
+    it.each([2, 3, 7])('one of %i nodes is declared dead within 2.5 times as long', (nodes) => {
+      const cluster = new GossipCluster(1, nodes, 10_000, timeoutMs);
+      cluster.kill(cluster.world.host('n1'));
+      cluster.world.run(timeoutMs);
+      expect(cluster.countSeenAs('n1', 'dead')).toBe(0);
+      cluster.world.run(1.5 * timeoutMs);
+      expect(cluster.countSeenAs('n1', 'dead')).toBe(nodes - 1);
+    });
+  },
+);
 
 describe('a node that joins', () => {
   it.each(JOINS)('is known to 100 others within 10 rounds (seed %i) @nightly', (seed) => {
@@ -107,4 +110,4 @@ describe('a node that joins', () => {
   });
 });
 
-describe('under random faults', () => testAllSeeds('membership'));
+describe('under random faults @nightly', () => testAllSeeds('membership'));

@@ -5,6 +5,7 @@ import { seededRandom } from '../../src/base/random.js';
 import { loadScriptEngine } from '../../src/redis/scripting/evalCommands.js';
 import type { Strategy } from '../../src/topology/topology.js';
 import { seed } from '../support/seed.js';
+import { nightlyAfterFirst } from '../support/sets.js';
 import { RespSocket } from './respSocket.js';
 import { ScriptedCluster, SECOND_MS } from './scriptedCluster.js';
 
@@ -67,12 +68,14 @@ describe('with local reads', () => {
     (key, value) => [['eval', SET_AND_PUBLISH, '1', key, value]],
   ];
 
-  it.each([
-    ['multi-master', 'b'],
-    ['multi-master', 'd'],
-    ['primary-replica', 'b'],
-    ['chain', 'd'],
-  ] as const)('under %s, %s reads the write that a message announces', async (strategy, id) => {
+  it.each(
+    nightlyAfterFirst([
+      ['multi-master', 'b'],
+      ['multi-master', 'd'],
+      ['primary-replica', 'b'],
+      ['chain', 'd'],
+    ]),
+  )('under %s, %s reads the write that a message announces', async (strategy, id) => {
     const { cluster, key, heard, runUntil, get } = await startReading(id, strategy);
     const other = new RespSocket(cluster, 'a');
     let count = 0;

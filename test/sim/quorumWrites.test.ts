@@ -16,6 +16,7 @@ import {
   OP_INCR,
   OP_SET,
 } from '../../src/protocol/wire.js';
+import { nightlyAfterFirst } from '../support/sets.js';
 import { ScriptedCluster, SECOND_MS } from './scriptedCluster.js';
 
 const SKEW_MS = 200;
@@ -152,17 +153,20 @@ describe.each([
     return { cluster, key, earlier };
   }
 
-  test.each(['a', 'b', 'c'])('through %s waits until the new owner takes part', (id) => {
-    const { cluster, key } = justAdmitted();
-    const write = cluster.send(id, OP_SET, key, requestLevel);
-    const read = cluster.send(id, OP_GET, key, requestLevel);
-    cluster.world.run(100);
-    expect(write.status).toBeUndefined();
-    cluster.start('d');
-    cluster.world.run(3 * SECOND_MS);
-    expect([write.status, read.status]).toEqual([STATUS.OK, STATUS.OK]);
-    expect(cluster.nodesWith(key)).toContain('d');
-  });
+  test.each(nightlyAfterFirst(['c', 'a', 'b']))(
+    'through %s waits until the new owner takes part',
+    (id) => {
+      const { cluster, key } = justAdmitted();
+      const write = cluster.send(id, OP_SET, key, requestLevel);
+      const read = cluster.send(id, OP_GET, key, requestLevel);
+      cluster.world.run(100);
+      expect(write.status).toBeUndefined();
+      cluster.start('d');
+      cluster.world.run(3 * SECOND_MS);
+      expect([write.status, read.status]).toEqual([STATUS.OK, STATUS.OK]);
+      expect(cluster.nodesWith(key)).toContain('d');
+    },
+  );
 
   test('reads once the new owner knows the topology', () => {
     const { cluster, key, earlier } = justAdmitted();

@@ -2,4 +2,4 @@
 import { describe } from 'vitest';
 import { testAllSeeds } from './seeds.js';
 
-describe('under random faults', () => testAllSeeds('rebalance'));
+describe('under random faults @nightly', () => testAllSeeds('rebalance'));

@@ -10,6 +10,7 @@ import {
   OP_INCR,
   OP_SET,
 } from '../../src/protocol/wire.js';
+import { nightlyAfterFirst } from '../support/sets.js';
 import { ScriptedCluster, SECOND_MS } from './scriptedCluster.js';
 
 /** Four nodes, and a key whose first owner is `a` and that `d` does not own. */
@@ -18,11 +19,13 @@ function setUp() {
   return { cluster, key: cluster.keyWithOwners('a', 'b', 'c') };
 }
 
-describe.each([
-  ['the first owner', 'a'],
-  ['another owner', 'b'],
-  ['a node that is no owner', 'd'],
-])('on %s', (_, id) => {
+describe.each(
+  nightlyAfterFirst([
+    ['a node that is no owner', 'd'],
+    ['the first owner', 'a'],
+    ['another owner', 'b'],
+  ]),
+)('on %s', (_, id) => {
   test.each([LEVEL_ONE, LEVEL_QUORUM, LEVEL_ALL])('a frame at level %i runs in order', (level) => {
     const { cluster, key } = setUp();
     const get = { opcode: OP_GET, key, level };

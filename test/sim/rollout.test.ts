@@ -43,7 +43,7 @@ describe.each(SEEDS)('with seed %i', (seed) => {
     fleet.expectHealthy('abc');
   });
 
-  it.each<Strategy>(['multi-master', 'chain'])(
+  it.each(nightlyAfterFirst<Strategy>(['multi-master', 'chain']))(
     'two nodes without data directories restart in turn: %s',
     (strategy) => {
       const fleet = new Fleet('ab', { strategy, seed, hasStrongKeys: true });
@@ -103,14 +103,16 @@ describe('a node that enters a cluster', () => {
     for (let left = ms; left > 0; left -= STEP_MS) await fleet.during(STEP_MS, async () => {});
   }
 
-  it.each<[(typeof ways)[number], Strategy, number]>([
-    ['cluster add', 'multi-master', 0],
-    ...nightlyAfterFirst<[(typeof ways)[number], Strategy, number]>([
-      ['--join', 'multi-master', clearTarget(0)],
-      ['cluster add', 'chain', clearTarget(0)],
-      ['--join', 'primary-replica', 0],
+  it.each(
+    nightlyAfterFirst<[(typeof ways)[number], Strategy, number]>([
+      ['cluster add', 'multi-master', 0],
+      ...nightlyAfterFirst<[(typeof ways)[number], Strategy, number]>([
+        ['--join', 'multi-master', clearTarget(0)],
+        ['cluster add', 'chain', clearTarget(0)],
+        ['--join', 'primary-replica', 0],
+      ]),
     ]),
-  ])('by %s under %s, its own clear of target %i ends', async (way, strategy, target) => {
+  )('by %s under %s, its own clear of target %i ends', async (way, strategy, target) => {
     const fleet = new Fleet('abc', { hasDataDir: true, strategy });
     fleet.start('d', 'd');
     fleet.untilReady('d');
@@ -125,7 +127,7 @@ describe('a node that enters a cluster', () => {
   const set = (fleet: Fleet, id: string, key: string) =>
     fleet.send(id, { opcode: OP_SET, key, value: 'own' });
 
-  it.each(ways)('by %s, it stays out while it has a key', async (way) => {
+  it.each(nightlyAfterFirst(ways))('by %s, it stays out while it has a key', async (way) => {
     const fleet = new Fleet('abc', { hasDataDir: true });
     fleet.start('d', 'd');
     fleet.untilReady('d');
@@ -143,18 +145,21 @@ describe('a node that enters a cluster', () => {
     fleet.expectHealthy('abcd');
   });
 
-  it.each(ways)("by %s, its tombstones delete none of the cluster's keys", async (way) => {
-    const fleet = new Fleet('abc', { hasDataDir: true });
-    for (const id of 'de') fleet.start(id, 'd');
-    fleet.untilReady('e');
-    fleet.until('e is leaving', () => fleet.node('e').cluster.decommission.start() === undefined);
-    fleet.until('e has left', () => fleet.membersOn('d') === 'd');
-    fleet.kill('e');
-    for (const key of fleet.storedOn('a')) fleet.send('d', { opcode: OP_DELETE, key });
-    void enter[way](fleet);
-    await run(fleet, 2_000);
-    fleet.expectHealthy('abcd');
-  });
+  it.each(nightlyAfterFirst(ways))(
+    "by %s, its tombstones delete none of the cluster's keys",
+    async (way) => {
+      const fleet = new Fleet('abc', { hasDataDir: true });
+      for (const id of 'de') fleet.start(id, 'd');
+      fleet.untilReady('e');
+      fleet.until('e is leaving', () => fleet.node('e').cluster.decommission.start() === undefined);
+      fleet.until('e has left', () => fleet.membersOn('d') === 'd');
+      fleet.kill('e');
+      for (const key of fleet.storedOn('a')) fleet.send('d', { opcode: OP_DELETE, key });
+      void enter[way](fleet);
+      await run(fleet, 2_000);
+      fleet.expectHealthy('abcd');
+    },
+  );
 
   it('takes no write between the check and its admission, also after a restart', () => {
     const fleet = new Fleet('abc', { hasDataDir: true });
@@ -225,7 +230,7 @@ describe('a node that enters a cluster', () => {
     expect(fleet.storedOn('d')).toHaveLength(2 * KEYS_PER_WRITE);
   });
 
-  describe.each(['ab', 'abc'])('as the restarted first node of %s', (ids) => {
+  describe.each(nightlyAfterFirst(['ab', 'abc']))('as the restarted first node of %s', (ids) => {
     function restartOutOfReach(): Fleet {
       const fleet = new Fleet('a');
       for (const id of ids.slice(1)) fleet.start(id, 'a');

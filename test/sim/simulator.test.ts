@@ -157,7 +157,7 @@ describe('the network', () => {
 });
 
 describe('a seed', () => {
-  it('repeats its own run and differs from another seed', () => {
+  it('repeats its own run and differs from another seed @nightly', () => {
     const [first, again, other] = [runMembership(11), runMembership(11), runMembership(12)];
     expect(again).toEqual(first);
     expect(other.hash).not.toBe(first.hash);

@@ -9,6 +9,7 @@ import { STATUS } from '../../src/protocol/status.js';
 import { FLAG_SLOTS, OP_CALL } from '../../src/protocol/wire.js';
 import { ForwardedCommands } from '../../src/redis/port/forwardedCommands.js';
 import { replayLine, seed } from '../support/seed.js';
+import { nightlyAfterFirst } from '../support/sets.js';
 import { RespSocket } from './respSocket.js';
 import { ScriptedCluster, SECOND_MS } from './scriptedCluster.js';
 import { freeWorlds } from './world.js';
@@ -136,11 +137,13 @@ it("rejects a client's part, which could otherwise write on any node", () => {
   }
 });
 
-it.each([
-  { next: 'a command in the same read', isSameRead: true, isTransaction: false },
-  { next: 'a command in the next read', isSameRead: false, isTransaction: false },
-  { next: 'a transaction', isSameRead: true, isTransaction: true },
-])('repeats a part whose node has lost one of its slots, ahead of $next', async (form) => {
+it.each(
+  nightlyAfterFirst([
+    { next: 'a command in the same read', isSameRead: true, isTransaction: false },
+    { next: 'a command in the next read', isSameRead: false, isTransaction: false },
+    { next: 'a transaction', isSameRead: true, isTransaction: true },
+  ]),
+)('repeats a part whose node has lost one of its slots, ahead of $next', async (form) => {
   const cluster = new ScriptedCluster('abc');
   const kept = cluster.keyWithOwners('c', 'a', 'b');
   const moved = cluster.keyWithOwners('b', 'c', 'a');

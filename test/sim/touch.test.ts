@@ -6,6 +6,7 @@ import type { Request } from '../../src/protocol/request.js';
 import { STATUS } from '../../src/protocol/status.js';
 import * as wire from '../../src/protocol/wire.js';
 import { callRequest } from '../support/calls.js';
+import { nightlyAfterFirst } from '../support/sets.js';
 import { ScriptedCluster, SECOND_MS } from './scriptedCluster.js';
 
 type Command = Omit<Request, 'id'>;
@@ -60,14 +61,16 @@ function start() {
   return { cluster, key, split, heal, values };
 }
 
-describe.each<[string, (key: string) => Command]>([
-  ['touch', (key) => touch(key, HOUR_MS)],
-  ['EXPIRE', (key) => call(['expire', key, '100'])],
-  ['PERSIST', (key) => call(['persist', key])],
-  ['GETEX', (key) => call(['getex', key, 'EX', '100'])],
-  ['a call with two keys', (key) => call(['pexpire', key, '100000'], ['set', `${key}2`, 'v'])],
-  ['a script', (key) => call(['eval', "return redis.call('expire', KEYS[1], 100)", '1', key])],
-])('%s', (_, touchOf) => {
+describe.each(
+  nightlyAfterFirst<[string, (key: string) => Command]>([
+    ['touch', (key) => touch(key, HOUR_MS)],
+    ['EXPIRE', (key) => call(['expire', key, '100'])],
+    ['PERSIST', (key) => call(['persist', key])],
+    ['GETEX', (key) => call(['getex', key, 'EX', '100'])],
+    ['a call with two keys', (key) => call(['pexpire', key, '100000'], ['set', `${key}2`, 'v'])],
+    ['a script', (key) => call(['eval', "return redis.call('expire', KEYS[1], 100)", '1', key])],
+  ]),
+)('%s', (_, touchOf) => {
   it('is replicated, but loses to a delete or write that its node has missed', async () => {
     const { cluster, key, split, heal, values } = start();
     await run(cluster, 'a', set(key, 'old'));
@@ -136,29 +139,35 @@ it('many touches lose to a delete by a clock that is behind the value', () => {
   expect(cluster.nodesWith(key)).toEqual([]);
 });
 
-it.each([1, 2])('a later expiry wins over more renewals, after %i writes at once', (writes) => {
-  const { cluster, key, split, heal } = start();
-  cluster.callAll('a', new Array(writes).fill(set(key, 'session')));
-  split();
-  cluster.callAll('a', new Array(5).fill(touch(key, HOUR_MS)));
-  cluster.world.run(3 * SECOND_MS);
-  expect(cluster.call('b', touch(key, SECOND_MS)).status).toBe(STATUS.OK);
-  cluster.world.run(2 * SECOND_MS);
-  heal();
-  expect(cluster.nodesWith(key)).toEqual([]);
-});
+it.each(nightlyAfterFirst([1, 2]))(
+  'a later expiry wins over more renewals, after %i writes at once',
+  (writes) => {
+    const { cluster, key, split, heal } = start();
+    cluster.callAll('a', new Array(writes).fill(set(key, 'session')));
+    split();
+    cluster.callAll('a', new Array(5).fill(touch(key, HOUR_MS)));
+    cluster.world.run(3 * SECOND_MS);
+    expect(cluster.call('b', touch(key, SECOND_MS)).status).toBe(STATUS.OK);
+    cluster.world.run(2 * SECOND_MS);
+    heal();
+    expect(cluster.nodesWith(key)).toEqual([]);
+  },
+);
 
-it.each([1, 2])('a touch days later loses to a delete right after %i writes at once', (writes) => {
-  const { cluster, key, split } = start();
-  cluster.world.host('b').skewMs = -400;
-  cluster.callAll('a', new Array(writes).fill({ opcode: wire.OP_SET, key, value: 'old' }));
-  split();
-  expect(cluster.call('b', { opcode: wire.OP_DELETE, key }).status).toBe(STATUS.OK);
-  const deleted = cluster.node('b').peek(key).version;
-  cluster.world.host('a').skewMs = 1000 * 24 * HOUR_MS;
-  expect(cluster.call('a', touch(key)).status).toBe(STATUS.OK);
-  expect(cluster.node('a').peek(key).version).toBeLessThan(deleted);
-});
+it.each(nightlyAfterFirst([1, 2]))(
+  'a touch days later loses to a delete right after %i writes at once',
+  (writes) => {
+    const { cluster, key, split } = start();
+    cluster.world.host('b').skewMs = -400;
+    cluster.callAll('a', new Array(writes).fill({ opcode: wire.OP_SET, key, value: 'old' }));
+    split();
+    expect(cluster.call('b', { opcode: wire.OP_DELETE, key }).status).toBe(STATUS.OK);
+    const deleted = cluster.node('b').peek(key).version;
+    cluster.world.host('a').skewMs = 1000 * 24 * HOUR_MS;
+    expect(cluster.call('a', touch(key)).status).toBe(STATUS.OK);
+    expect(cluster.node('a').peek(key).version).toBeLessThan(deleted);
+  },
+);
 
 it('a touch does not undo a clear', () => {
   const { cluster, key, split, heal } = start();

@@ -8,7 +8,7 @@ import type { Flags } from '../../src/config/layers.js';
 import { STATUS } from '../../src/protocol/status.js';
 import { OP_GET, OP_INCR, OP_SET } from '../../src/protocol/wire.js';
 import type { Change } from '../../src/topology/change.js';
-import { bySet } from '../support/sets.js';
+import { bySet, nightlyAfterFirst } from '../support/sets.js';
 import { Fleet } from './fleet.js';
 import { freeWorlds } from './world.js';
 
@@ -103,7 +103,7 @@ it.each([
   pair.expectNoLoss();
 });
 
-it.each(['multi-master', 'primary-replica', 'chain'])(
+it.each(nightlyAfterFirst(['multi-master', 'primary-replica', 'chain']))(
   'under %s, the holder edits all keys after a crash of the other, also after its own restart',
   (strategy) => {
     const pair = new Pair({ strategy });
@@ -193,18 +193,21 @@ it('a longer lease outlasts a pause of its grantor, and is waited for in a parti
 describe.each(['a', 'b'])('node %s', (id) => {
   const other = otherThan(id);
 
-  it.each([1, 2])('stops in order, and the other goes on, with %i copies', (replicas) => {
-    const pair = new Pair({ replicas: String(replicas) });
-    pair.stop(id);
-    expect(pair.editors()).toBe(other);
-    pair.kill(other);
-    pair.start(other, 'ab');
-    expect(pair.settledEditors()).toBe(other);
-    pair.cut('a', 'b');
-    pair.start(id, 'ab');
-    expect(pair.settledEditors()).toBe(other);
-    pair.expectNoLoss();
-  });
+  it.each(nightlyAfterFirst([2, 1]))(
+    'stops in order, and the other goes on, with %i copies',
+    (replicas) => {
+      const pair = new Pair({ replicas: String(replicas) });
+      pair.stop(id);
+      expect(pair.editors()).toBe(other);
+      pair.kill(other);
+      pair.start(other, 'ab');
+      expect(pair.settledEditors()).toBe(other);
+      pair.cut('a', 'b');
+      pair.start(id, 'ab');
+      expect(pair.settledEditors()).toBe(other);
+      pair.expectNoLoss();
+    },
+  );
 
   it('returns without its state, and the other goes on', () => {
     const pair = new Pair({}, false);
@@ -288,16 +291,19 @@ function disturb(pair: Pair, random: Random): void {
   else pair.start(id, 'ab');
 }
 
-it.each(SEEDS)('cuts amid changes of the members leave one editor, with seed %i', (seed) => {
-  const strategy = seed % 3 === 0 ? 'primary-replica' : 'multi-master';
-  const pair = new Pair({ strategy }, true, seed);
-  const random = seededRandom(seed);
-  for (let step = 0; step < 24; step++) {
-    disturb(pair, random);
-    // The short waits put the next fault into the middle of a decision.
-    pair.world.run(random.below([5, 200, SETTLE_MS, SETTLE_MS][random.below(4)] ?? 0));
-  }
-  pair.world.network.heal();
-  for (const id of 'abc') if (!pair.nodes.has(id)) pair.start(id, 'ab');
-  pair.until('all edit again', () => pair.editors() === 'abc');
-});
+it.each(SEEDS)(
+  'cuts amid changes of the members leave one editor, with seed %i @nightly',
+  (seed) => {
+    const strategy = seed % 3 === 0 ? 'primary-replica' : 'multi-master';
+    const pair = new Pair({ strategy }, true, seed);
+    const random = seededRandom(seed);
+    for (let step = 0; step < 24; step++) {
+      disturb(pair, random);
+      // The short waits put the next fault into the middle of a decision.
+      pair.world.run(random.below([5, 200, SETTLE_MS, SETTLE_MS][random.below(4)] ?? 0));
+    }
+    pair.world.network.heal();
+    for (const id of 'abc') if (!pair.nodes.has(id)) pair.start(id, 'ab');
+    pair.until('all edit again', () => pair.editors() === 'abc');
+  },
+);

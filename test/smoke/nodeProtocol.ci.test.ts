@@ -16,6 +16,7 @@ import {
 import { CONFIGURATIONS } from '../e2e/support/listeners.js';
 import { frameOf, get, hello, helloValue, RawSocket, set } from '../e2e/support/rawSocket.js';
 import { startServer, type TestServer } from '../e2e/support/server.js';
+import { bySet } from '../support/sets.js';
 
 const text = (bytes: Uint8Array): string => Buffer.from(bytes).toString();
 
@@ -160,7 +161,7 @@ describe.each(CONFIGURATIONS)('the wire protocol ($name)', ({ flags }) => {
     const value = Buffer.alloc(1024 * 1024, 9);
     await socket.request(set(1, 'slow', value));
     socket.stream.pause();
-    const count = 150;
+    const count = bySet({ ci: 60, nightly: 150 });
     for (let id = 0; id < count; id++)
       socket.socket.send(frameOf(get(id, 'slow'), get(id, 'none')));
     await new Promise((resolve) => setTimeout(resolve, 300));

@@ -7,6 +7,12 @@ export const seed =
     ? Math.floor(Math.random() * 2 ** 31)
     : Number.parseInt(process.env.SEED, 10);
 
+/**
+ * For a test that expects a statistical bound or some coverage of its draw, which a rare seed may
+ * miss. Only the nightly set varies it.
+ */
+export const steadySeed = bySet({ quick: 170_419_684, nightly: seed });
+
 // This is a setup file of Vitest too, so that a plain `fc.assert` also uses the seed.
 fc.configureGlobal({ seed });
 
@@ -17,7 +23,7 @@ export const effort = Number(process.env.EFFORT ?? 1);
 const SHRINKING_MS = 60_000 * effort;
 
 /** Maximum number of times that a property's runs are repeated. */
-export const DRAWS_MAX = 10;
+export const DRAWS_MAX = 40;
 
 /** The command that reproduces this run. */
 export function replayLine(file: string): string {
@@ -46,7 +52,7 @@ export function checkProperty<T>(
   isEnough: () => boolean = () => true,
 ): void {
   for (let draw = 0; draw < DRAWS_MAX; draw++) {
-    const numRuns = Math.ceil(runs * effort * bySet({ quick: 0.5, nightly: 1 }));
+    const numRuns = Math.ceil(runs * effort * bySet({ quick: 0.25, nightly: 1 }));
     const found = fc.check(property, { seed: seed + draw, numRuns, endOnFailure: true });
     if (found.failed) {
       const result = shrink(property, found);

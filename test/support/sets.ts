@@ -59,3 +59,12 @@ export function bySet<T>(values: PerSet<T>): T {
 export function nightlyAfterFirst<const T>(cases: readonly T[]): T[] {
   return cases.slice(0, testSet === undefined || testSet === 'nightly' ? cases.length : 1);
 }
+
+/**
+ * The points of an exhaustive sweep, of which `npm test` and plain CI try one in `stride`. A prime
+ * stride does not fall in step with points that repeat.
+ */
+export function sampleOf<T>(points: readonly T[], stride: number): T[] {
+  const step = bySet({ quick: stride, nightly: 1 });
+  return points.filter((_, n) => n % step === 0);
+}

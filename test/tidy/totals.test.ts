@@ -16,7 +16,7 @@ async function run(shouldKill: (results: string) => boolean): Promise<void> {
   const reporter = packageFile('.ci', 'results.mjs');
   const vitest = packageFile('node_modules', 'vitest', 'vitest.mjs');
   const results = join(folder, 'long.jsonl');
-  const flags = ['run', '--globals', '--root', folder, `--reporter=${reporter}`];
+  const flags = ['run', '--globals', '--testTimeout=0', '--root', folder, `--reporter=${reporter}`];
   const child = spawn(process.execPath, [vitest, ...flags], {
     stdio: 'ignore',
     env: { ...process.env, RESULTS: results },

@@ -75,9 +75,17 @@ export class WorkerGroup {
   }
 
   /** Shrinks the table over and over on `lane`, needed or not, until `threads` have ended. */
-  async shrinkDuring(threads: readonly Thread[], lane: number): Promise<ThreadReport[]> {
+  async shrinkDuring(
+    threads: readonly Thread[],
+    lane: number,
+    stalls = new StallMonitor(),
+  ): Promise<ThreadReport[]> {
     const { arenaLanes } = this.store.openLane(lane);
-    const timer = setInterval(() => arenaLanes.every((each) => shrinkStep(each, 1000)), 10);
+    const timer = setInterval(() => {
+      stalls.tick();
+      arenaLanes.every((each) => shrinkStep(each, 1000));
+      stalls.tick();
+    }, 10);
     try {
       return (await Promise.all(threads.map(({ ended }) => ended))) as ThreadReport[];
     } finally {
@@ -163,8 +171,8 @@ export function checkSwaps(reports: readonly ThreadReport[]): number {
   return count;
 }
 
-/** A thread that stalls for longer can block the others. */
-export const STALL_MS_MAX = 200;
+/** A few stalls of this length can add up to the second for which a request waits for memory. */
+const STALL_MS_MAX = 50;
 
 /** Measures the longest gap between calls of `tick`. */
 export class StallMonitor {
@@ -181,11 +189,11 @@ export class StallMonitor {
 
 /**
  * Checks that no request got BUSY unless a thread stalled. A stalled worker blocks epoch
- * reclamation, and a stalled feed reader lets the feeds fill up. `readerStallMs` is the reader's
- * longest stall.
+ * reclamation, and a stalled feed reader lets the feeds fill up. `mainStallMs` is the longest
+ * stall of the main thread.
  */
-export function checkNoStarvation(reports: readonly ThreadReport[], readerStallMs = 0): void {
-  const stallMs = Math.max(readerStallMs, ...reports.map((report) => report.stallMs));
+export function checkNoStarvation(reports: readonly ThreadReport[], mainStallMs = 0): void {
+  const stallMs = Math.max(mainStallMs, ...reports.map((report) => report.stallMs));
   const busy = reports.reduce((sum, report) => sum + report.busy, 0);
   if (busy > 0 && stallMs <= STALL_MS_MAX) {
     throw new Error(`${busy} requests got BUSY although no thread stalled`);

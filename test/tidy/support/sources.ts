@@ -41,8 +41,13 @@ export function allPaths(): readonly string[] {
   return paths;
 }
 
+const read = new Map<string, Source>();
+
+/** Returns the same object for a path each time, so that the file is parsed only once. */
 export function sourceAt(path: string): Source {
-  return { path, text: readFileSync(join(packageRoot(), path), 'utf8') };
+  const source = read.get(path) ?? { path, text: readFileSync(join(packageRoot(), path), 'utf8') };
+  read.set(path, source);
+  return source;
 }
 
 export function sourcesMatching(pattern: RegExp): Source[] {

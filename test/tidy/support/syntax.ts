@@ -19,14 +19,19 @@ export function treeOf(source: Source): ts.SourceFile {
   return tree;
 }
 
-/** All nodes in source order. */
-export function nodesOf(source: Source): ts.Node[] {
+const listed = new WeakMap<Source, readonly ts.Node[]>();
+
+/** All nodes in source order, with caching. */
+export function nodesOf(source: Source): readonly ts.Node[] {
+  const known = listed.get(source);
+  if (known !== undefined) return known;
   const nodes: ts.Node[] = [];
   const visit = (node: ts.Node): void => {
     nodes.push(node);
     ts.forEachChild(node, visit);
   };
   visit(treeOf(source));
+  listed.set(source, nodes);
   return nodes;
 }
 

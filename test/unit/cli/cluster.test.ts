@@ -6,7 +6,7 @@ import { fakeNode, newShell } from './support/fakeNode.js';
 
 const UNREACHABLE = '127.0.0.1:1';
 const MEMBERS = { self: 'b', nodes: [], topology_version: 7 };
-const timeout = '5s';
+const timeout = '2m';
 
 test('a change is sent only to the first reachable node', async () => {
   const { address, changes } = await fakeNode(MEMBERS);

@@ -1,8 +1,8 @@
 import { once } from 'node:events';
 import { createServer, type Server, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { setTimeout as sleep } from 'node:timers/promises';
-import { afterEach, beforeEach, expect, test } from 'vitest';
+import { setImmediate } from 'node:timers/promises';
+import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { classifyError } from '../../../src/cli/failure.js';
 import { type Chunks, streamFromNode } from '../../../src/cli/nodeHttp.js';
 import { newShell } from './support/fakeNode.js';
@@ -15,6 +15,7 @@ let chunks: Chunks;
 
 /** Starts a response and consumes its first chunk. */
 beforeEach(async () => {
+  vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
   server = createServer((_, response) => {
     reply = response;
     reply.write('first');
@@ -25,6 +26,7 @@ beforeEach(async () => {
   expect(await nextChunk()).toBe('first');
 });
 afterEach(() => {
+  vi.useRealTimers();
   server.closeAllConnections();
   server.close();
 });
@@ -35,15 +37,18 @@ async function nextChunk(): Promise<string | undefined> {
 }
 
 test('a slow consumer does not trigger the timeout', async () => {
-  await sleep(1.5 * TIMEOUT_MS);
+  await vi.advanceTimersByTimeAsync(1.5 * TIMEOUT_MS);
+  // The timeout would fail the response in the next turn of the event loop.
+  await setImmediate();
   reply.end('second');
   expect(await nextChunk()).toBe('second');
   expect(await nextChunk()).toBeUndefined();
 });
 
 test('a stall in the middle of a response times out', async () => {
-  const failure = classifyError(await nextChunk().catch((error: unknown) => error));
-  expect(failure).toMatchObject({ exitCode: 3, code: 'TIMEOUT' });
+  const failure = nextChunk().catch(classifyError);
+  await vi.advanceTimersByTimeAsync(TIMEOUT_MS);
+  expect(await failure).toMatchObject({ exitCode: 3, code: 'TIMEOUT' });
 });
 
 test('a disconnect in the middle of a response is a connection error', async () => {

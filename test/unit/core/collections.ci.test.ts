@@ -17,7 +17,8 @@ import { type Element, editRecord, type Operation } from '../../support/elements
 import { ManualTimers } from '../../support/manualTimers.js';
 import { decodeElements } from '../../support/packedElements.js';
 import { MIB, type Rig, START_MS } from '../../support/rig.js';
-import { replayLine, seed } from '../../support/seed.js';
+import { replayLine, steadySeed } from '../../support/seed.js';
+import { nightlyAfterFirst } from '../../support/sets.js';
 import { bytesOf, FLAG, OP, type Request, STATUS } from '../../support/wire.js';
 
 const { TYPE_HASH, TYPE_LIST, TYPE_SET, TYPE_SORTED_SET } = wire;
@@ -95,7 +96,7 @@ describeBuilds('a collection', (open) => {
 
   test('that is damaged is refused and left alone, or else is well-formed', () => {
     const rig = open({ treeShape: TINY_TREES });
-    const random = seededRandom(seed);
+    const random = seededRandom(steadySeed);
     let refused = 0;
     for (let round = 0; round < 400; round++) {
       const type = [TYPE_HASH, TYPE_LIST, TYPE_SET, TYPE_SORTED_SET][round % 4] as number;
@@ -155,7 +156,7 @@ describeBuilds('a collection', (open) => {
     const rig = open();
     for (let n = 0; n < 200; n++) rig.set(`other ${n}`, new Uint8Array(100_000));
     store(rig, members(300), 'k', TYPE_LIST);
-    const bytes = Buffer.from(seededRandom(seed).bytes(900_000));
+    const bytes = Buffer.from(seededRandom(steadySeed).bytes(900_000));
     // A chunk has 4070 bytes, of which two are the length.
     for (const length of [4068, 4069, 8138, 8139, ...Array(20).fill(bytes.length)]) {
       const member = bytes.subarray(0, length);
@@ -195,7 +196,7 @@ describeBuilds('a collection', (open) => {
   test.each([TYPE_HASH, TYPE_LIST, TYPE_SET, TYPE_SORTED_SET])(
     'of type %i is charged the same before and after a read builds its tree',
     (type) => {
-      const random = seededRandom(seed);
+      const random = seededRandom(steadySeed);
       const rig = open();
       const charged = () => rig.arena.stats().databases[0]?.bytes;
       // The largest are paged.
@@ -395,11 +396,13 @@ describeBuilds('an edit record', (open) => {
       expect([describeKey(each, 'k', 999)?.packed, problemsOf(each)]).toEqual([left, []]);
   });
 
-  test.each([
-    ['RPUSH', TYPE_LIST],
-    ['SADD', TYPE_SET],
-    ['ZADD', TYPE_SORTED_SET],
-  ])('of a long %s has only the changes, and needs memory only for each leaf', (name, type) => {
+  test.each(
+    nightlyAfterFirst([
+      ['RPUSH', TYPE_LIST],
+      ['SADD', TYPE_SET],
+      ['ZADD', TYPE_SORTED_SET],
+    ]),
+  )('of a long %s has only the changes, and needs memory only for each leaf', (name, type) => {
     const options = { memoryBytes: 32 * MIB };
     const [rig, replica] = [open({ ...options, feedBytes: 4 * MIB }), open(options)];
     const feed = openFeed(rig);

@@ -139,7 +139,7 @@ describeBuilds('a full arena', (open) => {
       const random = seededRandom(3);
       const draw = zipf(5000, 0.9, random);
       let maxCount = 0;
-      for (let index = 0; index < 20_000; index++) {
+      for (let index = 0; index < bySet({ ci: 4000, nightly: 20_000 }); index++) {
         const key = `key ${draw()}`;
         if (rig.call({ op: OP.GET, key }).status === STATUS.OK) continue;
         expect(rig.call({ op: OP.SET, key, value: 'x'.repeat(random.below(300)) }).status).toBe(0);

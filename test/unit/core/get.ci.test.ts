@@ -149,11 +149,19 @@ describeBuilds('get', (open) => {
   test('protects an item from eviction, unless it is only a PEEK', () => {
     const survivors = (flags: number, version = 0n): number => {
       const rig = open({ memoryBytes: 5 * MIB, maxValueBytes: 10_000 });
-      for (let n = 0; n < 60_000; n++) {
-        rig.set(`key ${n}`, 'x'.repeat(100));
-        rig.call({ op: OP.GET, key: `key ${n % 100}`, flags, ...(version > 0n && { version }) });
-      }
       const keys = Array.from({ length: 100 }, (_, n) => `key ${n}`);
+      const reads = keys.map((key) => ({
+        op: OP.GET,
+        key,
+        flags,
+        ...(version > 0n && { version }),
+      }));
+      const value = new Uint8Array(100);
+      for (let first = 0; first < 60_000; first += keys.length)
+        rig.run([
+          ...keys.map((_, n) => ({ op: OP.SET, key: `key ${first + n}`, value })),
+          ...reads,
+        ]);
       return keys.filter((key) => rig.get(key) !== undefined).length;
     };
     expect(survivors(0)).toBeGreaterThan(90);

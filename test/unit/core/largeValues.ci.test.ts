@@ -2,6 +2,7 @@ import { expect, test } from 'vitest';
 import { POLICIES } from '../../../src/config/config.js';
 import { describeBuilds } from '../../support/builds.js';
 import { MIB, type Rig } from '../../support/rig.js';
+import { bySet, nightlyAfterFirst } from '../../support/sets.js';
 import { FLAG, OP, STATUS } from '../../support/wire.js';
 
 /** Pseudo-random bytes determined by `seed`. */
@@ -35,7 +36,7 @@ describeBuilds('large values', (open) => {
   test('of the maximum size are still accepted by a full arena', () => {
     const rig = open({ memoryBytes: 256 * MIB, maxValueBytes: 16 * MIB });
     const values = [pattern(16 * MIB, 1), pattern(16 * MIB - 77, 2), pattern(11 * MIB, 3)];
-    for (let round = 0; round < 40; round++) {
+    for (let round = 0; round < bySet({ ci: 22, nightly: 40 }); round++) {
       const value = values[round % 3] as Uint8Array;
       expect(rig.set(`key ${round}`, value, { encoding: 0 }).status).toBe(STATUS.OK);
       expect(holds(rig, `key ${round}`, value)).toBe(true);
@@ -62,7 +63,7 @@ describeBuilds('large values', (open) => {
   test('coexist with small values under churn', () => {
     const rig = open({ memoryBytes: 8 * MIB });
     const sizes = new Map<string, [number, number]>();
-    for (let round = 0; round < 3000; round++) {
+    for (let round = 0; round < bySet({ ci: 800, nightly: 3000 }); round++) {
       const key = `key ${(round * 7) % 113}`;
       const length = [3, 90, 1500, 9000, 40_000, 130_000, 600_000][(round * 5) % 7] as number;
       expect(rig.set(key, pattern(length, round)).status).toBe(STATUS.OK);
@@ -74,7 +75,7 @@ describeBuilds('large values', (open) => {
     }
   });
 
-  test.each(POLICIES)('are evicted a few at a time (%s)', (policy) => {
+  test.each(nightlyAfterFirst(POLICIES))('are evicted a few at a time (%s)', (policy) => {
     const rig = open({ memoryBytes: 16 * MIB, policy });
     const value = new Uint8Array(40_000);
     let maxItems = 0;

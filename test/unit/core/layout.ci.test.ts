@@ -113,7 +113,7 @@ describeBuilds('the static data', (open) => {
 });
 
 describeBuilds('overhead', (open) => {
-  test('per item with a TTL is at most 39 bytes in a full arena', () => {
+  test('per item with a TTL is at most 39 bytes in a full arena @nightly', () => {
     const rig = open({ memoryBytes: 64 * MIB });
     const value = 'v'.repeat(100);
     for (let index = 0; index < 700_000; index += 1000) {

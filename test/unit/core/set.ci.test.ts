@@ -167,7 +167,8 @@ describeBuilds('set', (open) => {
     for (const size of [...sizes, 8191, 8192, 8193, 16_383, 16_384, 16_385, 65_535, 65_536]) {
       const value = Uint8Array.from({ length: size }, (_, index) => (index * 31 + size) & 0xff);
       expect(rig.set(`of ${size}`, value, { encoding: 0 }).status).toBe(STATUS.OK);
-      expect(rig.call({ op: OP.GET, key: `of ${size}` }).value).toEqual(value);
+      const { value: found = Uint8Array.of(0) } = rig.call({ op: OP.GET, key: `of ${size}` });
+      expect(Buffer.compare(found, value), `${size} bytes`).toBe(0);
     }
   });
 });

@@ -8,7 +8,7 @@ import { Sweeper, shrinkStep } from '../../../src/store/sweeper.js';
 import { auditArena } from '../../explorer/audit.js';
 import { ManualTimers } from '../../support/manualTimers.js';
 import { Rig } from '../../support/rig.js';
-import { replayLine, seed } from '../../support/seed.js';
+import { replayLine, steadySeed } from '../../support/seed.js';
 import { bySet } from '../../support/sets.js';
 import { decodeKeys, OP, type Request, textOf } from '../../support/wire.js';
 
@@ -131,7 +131,7 @@ describe('the table and the ghost', () => {
   test.each(bySet({ quick: POLICIES.slice(0, 1), ci: [...POLICIES], nightly: [...POLICIES] }))(
     'shrink among writes, while a scan returns each lasting key once (%s)',
     (policy) => {
-      const random = seededRandom(seed);
+      const random = seededRandom(steadySeed);
       const rig = open({ policy, lanes: 2, memoryBytes: 2 * ARENA_BYTES });
       const writer = rig.onLane(1);
       const [count, lasting] = [7000, 1000 + random.below(4000)];

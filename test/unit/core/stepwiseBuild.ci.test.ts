@@ -16,6 +16,7 @@ import { describeKey } from '../../support/edits.js';
 import { grow, mergeAll, partsOf } from '../../support/parts.js';
 import type { RespCommand } from '../../support/respClient.js';
 import { MIB, Rig } from '../../support/rig.js';
+import { nightlyAfterFirst } from '../../support/sets.js';
 import { TestKeyspace } from '../../support/testKeyspace.js';
 import { borrowNumberedFrame, FLAG, OP, STATUS } from '../../support/wire.js';
 
@@ -58,7 +59,7 @@ function finish(...lanes: TestKeyspace[]): number {
   throw new Error('the build does not end');
 }
 
-test.each([TYPE_HASH, TYPE_LIST, TYPE_SET, TYPE_SORTED_SET])(
+test.each(nightlyAfterFirst([TYPE_HASH, TYPE_LIST, TYPE_SET, TYPE_SORTED_SET]))(
   'two lanes build a tree of the type %d, with its version and without records',
   (type) => {
     const value = packedOf(type);
@@ -83,7 +84,7 @@ test('a value that is not in pages is built in steps', () => {
   expect(keyspace.run('smismember k m0 m33999 m34000')).toEqual([1, 1, 0]);
 });
 
-test.each(['s3fifo', 'fifo', 'lru', 'lfu', 'tinylfu'] as const)(
+test.each(nightlyAfterFirst(['s3fifo', 'fifo', 'lru', 'lfu', 'tinylfu']))(
   'a full arena makes room for the steps under %s',
   (policy) => {
     const rig = new Rig({ policy });

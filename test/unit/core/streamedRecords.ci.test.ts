@@ -11,6 +11,7 @@ import { edit } from '../../support/edits.js';
 import { recordOf, streamRecords } from '../../support/records.js';
 import { type Message, MIB, Rig } from '../../support/rig.js';
 import { checkProperty } from '../../support/seed.js';
+import { nightlyAfterFirst } from '../../support/sets.js';
 import { CLOSE_MALFORMED, decodeResponses, FLAG, OP } from '../../support/wire.js';
 
 const FILE = 'test/unit/core/streamedRecords.ci.test.ts';
@@ -74,46 +75,55 @@ const stateOf = (rig: Rig) =>
 
 const writes = fc.array(write, { minLength: 1, maxLength: 20, size: 'max' });
 
-test.each([1, 3])('in %i arenas, records in any order act like their requests', (arenas) => {
-  const property = fc.property(writes, fc.array(fc.nat()), (writes, early) => {
-    const all = replicate(writes);
-    const sent = [...early.flatMap((n) => all[n % all.length] ?? []), ...all];
-    const [streamed, merged] = [openRig(arenas), openRig(arenas)];
-    merged.permissions = STREAM.permissions;
-    const expected = statusesOf(merged.send(Buffer.concat(sent.map(({ request }) => request))));
-    const failures = expected.filter((it) => it !== STATUS.OK && it !== STATUS.EXISTS);
-    const records = Buffer.concat(sent.map(({ record }) => record));
-    expect(statusesOf(streamRecords(streamed, records))).toEqual(failures);
-    expect(stateOf(streamed)).toEqual(stateOf(merged));
-  });
-  checkProperty(FILE, 60, property);
-});
+test.each(nightlyAfterFirst([1, 3]))(
+  'in %i arenas, records in any order act like their requests',
+  (arenas) => {
+    const property = fc.property(writes, fc.array(fc.nat()), (writes, early) => {
+      const all = replicate(writes);
+      const sent = [...early.flatMap((n) => all[n % all.length] ?? []), ...all];
+      const [streamed, merged] = [openRig(arenas), openRig(arenas)];
+      merged.permissions = STREAM.permissions;
+      const expected = statusesOf(merged.send(Buffer.concat(sent.map(({ request }) => request))));
+      const failures = expected.filter((it) => it !== STATUS.OK && it !== STATUS.EXISTS);
+      const records = Buffer.concat(sent.map(({ record }) => record));
+      expect(statusesOf(streamRecords(streamed, records))).toEqual(failures);
+      expect(stateOf(streamed)).toEqual(stateOf(merged));
+    });
+    checkProperty(FILE, 60, property);
+  },
+);
 
-test.each([1, 3])('in %i arenas, damaged records are refused or applied whole', (arenas) => {
-  const damage = fc.record({ record: fc.nat(), at: fc.nat(70), byte: fc.nat(255) });
-  const damages = fc.array(damage, { minLength: 1, maxLength: 20, size: 'max' });
-  const property = fc.property(writes, damages, fc.nat(40), (writes, damages, cutBytes) => {
-    const records = replicate(writes).map(({ record }) => record);
-    const rig = openRig(arenas);
-    rig.store.publish(true, 'log');
-    for (const { record, at, byte } of damages) {
-      const damaged = records.map((it, n) =>
-        n === record % records.length ? it.map((old, n) => (n === at ? byte : old)) : it,
-      );
-      const frame = Buffer.concat(damaged);
-      const messages = streamRecords(rig, frame.subarray(0, frame.length - (byte % 2) * cutBytes));
-      expect(statusesOf(messages)).not.toContain(STATUS.OK);
-      for (const { closeCode } of messages) expect([0, CLOSE_MALFORMED]).toContain(closeCode);
-      for (const feed of rig.store.openAllFeeds()) {
-        while (feed.next()) expect(feed.fromPeer).toBe(true);
-        feed.release();
+test.each(nightlyAfterFirst([1, 3]))(
+  'in %i arenas, damaged records are refused or applied whole',
+  (arenas) => {
+    const damage = fc.record({ record: fc.nat(), at: fc.nat(70), byte: fc.nat(255) });
+    const damages = fc.array(damage, { minLength: 1, maxLength: 20, size: 'max' });
+    const property = fc.property(writes, damages, fc.nat(40), (writes, damages, cutBytes) => {
+      const records = replicate(writes).map(({ record }) => record);
+      const rig = openRig(arenas);
+      rig.store.publish(true, 'log');
+      for (const { record, at, byte } of damages) {
+        const damaged = records.map((it, n) =>
+          n === record % records.length ? it.map((old, n) => (n === at ? byte : old)) : it,
+        );
+        const frame = Buffer.concat(damaged);
+        const messages = streamRecords(
+          rig,
+          frame.subarray(0, frame.length - (byte % 2) * cutBytes),
+        );
+        expect(statusesOf(messages)).not.toContain(STATUS.OK);
+        for (const { closeCode } of messages) expect([0, CLOSE_MALFORMED]).toContain(closeCode);
+        for (const feed of rig.store.openAllFeeds()) {
+          while (feed.next()) expect(feed.fromPeer).toBe(true);
+          feed.release();
+        }
       }
-    }
-    rig.set('other', 'v');
-    expect([rig.get('other'), stateOf(rig).length]).toEqual(['v', KEYS.length]);
-  });
-  checkProperty(FILE, 40, property);
-});
+      rig.set('other', 'v');
+      expect([rig.get('other'), stateOf(rig).length]).toEqual(['v', KEYS.length]);
+    });
+    checkProperty(FILE, 40, property);
+  },
+);
 
 test('records that need the checks of the host are refused', () => {
   const record = replicate([(rig) => rig.set('a', 'v')])[0]?.record as Uint8Array;

@@ -275,40 +275,43 @@ describeBuilds('a tier', (open) => {
   });
 
   // One segment has room for the stubs of more of these values than the whole tier.
-  describe.each([30_000, 250_000])('that is full of values of %i bytes', (length) => {
-    const bytes = 32 * MIB;
-    const capacity = Math.floor(bytes / length);
-    const value = new Uint8Array(length);
+  describe.each(nightlyAfterFirst([250_000, 30_000]))(
+    'that is full of values of %i bytes',
+    (length) => {
+      const bytes = 32 * MIB;
+      const capacity = Math.floor(bytes / length);
+      const value = new Uint8Array(length);
 
-    function openLanes(policy: Policy, memoryBytes: number): Rig[] {
-      const sizes = { memoryBytes, maxValueBytes: length, segmentBytes: 65_536, feedBytes: MIB };
-      const rig = open({ ...sizes, policy, lanes: 3, tier: { ...tier, bytes } });
-      rig.store.publish(true);
-      rig.disk = new Disk(tier.minValueBytes);
-      return [rig, rig.onLane(1), rig.onLane(2)];
-    }
+      function openLanes(policy: Policy, memoryBytes: number): Rig[] {
+        const sizes = { memoryBytes, maxValueBytes: length, segmentBytes: 65_536, feedBytes: MIB };
+        const rig = open({ ...sizes, policy, lanes: 3, tier: { ...tier, bytes } });
+        rig.store.publish(true);
+        rig.disk = new Disk(tier.minValueBytes);
+        return [rig, rig.onLane(1), rig.onLane(2)];
+      }
 
-    const policies = bySet<readonly Policy[]>({ ci: ['s3fifo', 'lru'], nightly: POLICIES });
-    const cases = policies.flatMap((policy) => [1, 3].map((writers) => ({ policy, writers })));
-    test.each(nightlyAfterFirst(cases))('stays near its limit: %o', ({ policy, writers }) => {
-      const rigs = openLanes(policy, 12 * MIB);
-      const shares = Array.from({ length: 4 * capacity }, (_, n) => {
-        const rig = rigs[n % writers] as Rig;
-        rig.set(`key ${n}`, value);
-        return rig.store.stats().tier.bytes / bytes;
+      const policies = bySet<readonly Policy[]>({ ci: ['s3fifo', 'lru'], nightly: POLICIES });
+      const cases = policies.flatMap((policy) => [1, 3].map((writers) => ({ policy, writers })));
+      test.each(nightlyAfterFirst(cases))('stays near its limit: %o', ({ policy, writers }) => {
+        const rigs = openLanes(policy, 12 * MIB);
+        const shares = Array.from({ length: 4 * capacity }, (_, n) => {
+          const rig = rigs[n % writers] as Rig;
+          rig.set(`key ${n}`, value);
+          return rig.store.stats().tier.bytes / bytes;
+        });
+        expect(Math.max(...shares)).toBeLessThan(1.15);
+        expect(Math.min(...shares.slice(2 * capacity))).toBeGreaterThan(0.9);
       });
-      expect(Math.max(...shares)).toBeLessThan(1.15);
-      expect(Math.min(...shares.slice(2 * capacity))).toBeGreaterThan(0.9);
-    });
 
-    test('drops the oldest, although the thread that evicted them is idle', () => {
-      const [first, second] = openLanes('fifo', 32 * MIB) as [Rig, Rig];
-      let written = 0;
-      while (first.store.stats().tier.bytes < 0.9 * bytes) first.set(`old ${written++}`, value);
-      for (let n = 0; n < 3 * capacity; n++) second.set(`new ${n}`, value);
-      expect(second.scan('old').length).toBeLessThan(capacity / 4);
-    });
-  });
+      test('drops the oldest, although the thread that evicted them is idle', () => {
+        const [first, second] = openLanes('fifo', 32 * MIB) as [Rig, Rig];
+        let written = 0;
+        while (first.store.stats().tier.bytes < 0.9 * bytes) first.set(`old ${written++}`, value);
+        for (let n = 0; n < 3 * capacity; n++) second.set(`new ${n}`, value);
+        expect(second.scan('old').length).toBeLessThan(capacity / 4);
+      });
+    },
+  );
 
   const item = { key: Buffer.from('key'), version: VERSION };
   const location = { file: 1, offset: 128 };

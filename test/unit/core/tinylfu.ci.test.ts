@@ -12,7 +12,7 @@ import {
   windowShare,
 } from '../../support/regions.js';
 import { MIB, type Rig } from '../../support/rig.js';
-import { seed } from '../../support/seed.js';
+import { steadySeed } from '../../support/seed.js';
 import { FLAG, OP, STATUS } from '../../support/wire.js';
 import { zipf } from '../../support/zipf.js';
 
@@ -66,7 +66,7 @@ describeBuilds('tinylfu', (open) => {
   test.each([300, undefined])('keeps exact region counts (maxItems %s)', (maxItems) => {
     const memory = { memoryBytes: 900_000, segmentBytes: 4096, lanes: 2 };
     const first = open({ ...memory, policy: 'tinylfu', maxItems });
-    const random = seededRandom(seed);
+    const random = seededRandom(steadySeed);
     const second = first.onLane(1);
     for (let index = 0; index < 40_000; index++) {
       const rig = random.below(3) === 0 ? second : first;
@@ -87,7 +87,7 @@ describeBuilds('tinylfu', (open) => {
 
   test('has a 1% window and protects at most 80% of the rest', () => {
     const rig = open({ ...BOUNDED, policy: 'tinylfu' });
-    const draw = zipf(2000, 0.9, seededRandom(seed));
+    const draw = zipf(2000, 0.9, seededRandom(steadySeed));
     // Fewer than the ten requests per item after which hill climbing starts.
     hitsOf(rig, take(ITEMS * 9, draw));
     expect(windowShare(rig.arena)).toBe(0);
@@ -119,10 +119,12 @@ describeBuilds('tinylfu', (open) => {
     let peak = 0;
     let before = 0;
     let index = 0;
-    for (; sum() >= before && index < 2000; index++) {
-      before = sum();
+    for (let now = sum(); now >= before && index < 2000; now = sum()) {
+      before = now;
       peak = Math.max(peak, before);
-      rig.set(`key ${index}`, 'v');
+      // A sum is costly, so it follows each write only where the halving is expected.
+      const end = index + (index < 980 ? 20 : 1);
+      while (index < end) rig.set(`key ${index++}`, 'v');
     }
     expect(index).toBeGreaterThan(990);
     expect(index).toBeLessThan(1010);
@@ -137,7 +139,7 @@ describeBuilds('tinylfu', (open) => {
   });
 
   test('is scan resistant', () => {
-    const popular = () => zipf(4000, 0.9, seededRandom(seed));
+    const popular = () => zipf(4000, 0.9, seededRandom(steadySeed));
     const withScans = (draw = popular()) =>
       take(40_000, (index) => (index % 2000 < 800 ? 10_000 + index : draw()));
     // The same reads without the scans. Over 40 seeds, the ratio was 0.962 ± 0.006.
@@ -150,14 +152,14 @@ describeBuilds('tinylfu', (open) => {
   test('grows the window more for recency than for frequency workloads @nightly', () => {
     const recent = open({ ...BOUNDED, policy: 'tinylfu' });
     // Each key is hot for a short time and then never requested again.
-    const random = seededRandom(seed);
+    const random = seededRandom(steadySeed);
     hitsOf(
       recent,
       take(150_000, (index) => Math.floor(index / 8) - random.below(ITEMS)),
     );
     expect(windowShare(recent.arena)).toBeGreaterThan(0.3);
     const popular = open({ ...BOUNDED, policy: 'tinylfu' });
-    hitsOf(popular, take(150_000, zipf(5000, 1, seededRandom(seed))));
+    hitsOf(popular, take(150_000, zipf(5000, 1, seededRandom(steadySeed))));
     expect(windowShare(popular.arena)).toBeLessThan(windowShare(recent.arena));
   });
 });

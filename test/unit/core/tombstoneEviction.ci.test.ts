@@ -5,6 +5,7 @@ import type { StoreOptions } from '../../../src/store/store.js';
 import { Disk } from '../../model/support/disk.js';
 import { describeBuilds, type Open } from '../../support/builds.js';
 import { MIB, type Rig } from '../../support/rig.js';
+import { nightlyAfterFirst } from '../../support/sets.js';
 import { FLAG, OP, type Request, STATUS } from '../../support/wire.js';
 
 const PEEK = FLAG.PEEK | FLAG.WITH_META | FLAG.NO_VALUE;
@@ -112,14 +113,17 @@ describeBuilds('live keys', (open) => {
     });
   });
 
-  test.each(POLICIES)('at the item limit outlive deletes of absent keys (%s)', (policy) => {
-    const lanes = new Lanes(open, { policy, maxItems: KEYS });
-    lanes.write(remove);
-    lanes.run(times(BATCH, (n) => ({ op: OP.SET, key: name('gone', ROUNDS * BATCH - 1 - n) })));
-    const { items, tombstones, evicted } = lanes.rig.store.stats();
-    expect(items - tombstones).toBe(KEYS);
-    expect(evicted.chain).toBe(0);
-  });
+  test.each(nightlyAfterFirst(POLICIES))(
+    'at the item limit outlive deletes of absent keys (%s)',
+    (policy) => {
+      const lanes = new Lanes(open, { policy, maxItems: KEYS });
+      lanes.write(remove);
+      lanes.run(times(BATCH, (n) => ({ op: OP.SET, key: name('gone', ROUNDS * BATCH - 1 - n) })));
+      const { items, tombstones, evicted } = lanes.rig.store.stats();
+      expect(items - tombstones).toBe(KEYS);
+      expect(evicted.chain).toBe(0);
+    },
+  );
 
   test('outlive expired keys in a table that takes long to sweep', () => {
     const lanes = new Lanes(open, { memoryBytes: 24 * MIB, segmentBytes: 128 * 1024 });
@@ -138,11 +142,14 @@ describeBuilds('live keys', (open) => {
 });
 
 describeBuilds('a full store', (open) => {
-  test.each(POLICIES)('keeps the protected share of many tombstones (%s)', (policy) => {
-    const lanes = new Lanes(open, { policy });
-    lanes.write((n) => (n % 2 ? remove(n) : { op: OP.SET, key: name('new', n), value: 'v' }));
-    const { items, tombstones } = lanes.rig.store.stats();
-    expect(tombstones / items).toBeGreaterThan(0.12);
-    expect(tombstones / items).toBeLessThan(0.18);
-  });
+  test.each(nightlyAfterFirst(POLICIES))(
+    'keeps the protected share of many tombstones (%s)',
+    (policy) => {
+      const lanes = new Lanes(open, { policy });
+      lanes.write((n) => (n % 2 ? remove(n) : { op: OP.SET, key: name('new', n), value: 'v' }));
+      const { items, tombstones } = lanes.rig.store.stats();
+      expect(tombstones / items).toBeGreaterThan(0.12);
+      expect(tombstones / items).toBeLessThan(0.18);
+    },
+  );
 });

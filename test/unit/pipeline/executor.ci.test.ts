@@ -7,7 +7,7 @@ import { STATUS } from '../../../src/protocol/status.js';
 import { OP_SCAN } from '../../../src/protocol/wire.js';
 import { frameOf, get, set } from '../../e2e/support/rawSocket.js';
 import { PipelineHarness, type RecordingSession } from '../../support/pipelineHarness.js';
-import { bySet } from '../../support/sets.js';
+import { bySet, nightlyAfterFirst } from '../../support/sets.js';
 
 const MIB = 1024 * 1024;
 const ids = (session: RecordingSession): number[] => session.responses.map(({ id }) => id);
@@ -218,7 +218,7 @@ const step = fc.oneof(
   },
 );
 
-test.each([1, 3])(
+test.each(nightlyAfterFirst([3, 1]))(
   'with %i arenas, all responses arrive in order under any backpressure',
   (arenas) => {
     const check = fc.property(fc.array(step, { minLength: 20, maxLength: 80 }), (steps) => {

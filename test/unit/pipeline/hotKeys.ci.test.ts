@@ -23,7 +23,7 @@ function create(harness = new PipelineHarness()) {
   return { timers, hotKeys, send, rateOf };
 }
 
-test('estimates rates, whatever the batching and among many cold keys', () => {
+test('estimates rates, whatever the batching and among many cold keys @nightly', () => {
   const { timers, hotKeys, send, rateOf } = create();
   const single = frameOf(get(0, 'single'));
   const batched = frameOf(get(0, 'a'), get(1, 'a'), get(2, 'a'), set(3, 'b', ''));

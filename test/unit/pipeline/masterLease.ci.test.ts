@@ -30,7 +30,7 @@ const NATIVE_WRITES = COMMANDS.filter(
 async function start(arenas: number) {
   const node = new CallFixture(arenas);
   const isPlain = (request: Request) => node.pipeline.calls.isPlain(requestFrame(request));
-  await expect.poll(() => isPlain(call('set k v')), { timeout: 30_000, interval: 5 }).toBe(true);
+  await expect.poll(() => isPlain(call('set k v')), { interval: 5 }).toBe(true);
   node.store.setLease(0, 0);
   return { node, isPlain };
 }
@@ -83,7 +83,7 @@ describe.each([1, 3])('without a lease, on %i arenas', (arenas) => {
   it('a transaction or script is refused whole', async () => {
     const { node, isPlain } = await start(arenas);
     node.pipeline.submit(node.client, requestFrame(call(['eval', 'return 1', '1', 'a'])));
-    await expect.poll(() => node.run(), { timeout: 30_000, interval: 5 }).toEqual([':1']);
+    await expect.poll(() => node.run(), { interval: 5 }).toEqual([':1']);
     for (const request of [
       call('set a 1', 'set b 1', 'incr c'),
       callRequest(0, ['set a 1'], [{ key: Buffer.from('b'), version: 0n }]),

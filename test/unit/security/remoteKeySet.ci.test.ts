@@ -1,6 +1,6 @@
 import { createServer, type OutgoingHttpHeaders } from 'node:http';
 import * as jose from 'jose';
-import { expect, it } from 'vitest';
+import { expect, it, onTestFinished, vi } from 'vitest';
 import { messageOf } from '../../../src/base/errors.js';
 import { remoteKeySet } from '../../../src/security/remoteKeySet.js';
 import { listenInTest } from '../../support/listen.js';
@@ -11,6 +11,9 @@ const DATES = {
 };
 
 async function setUp(status: number, headers: OutgoingHttpHeaders) {
+  // jose times a fetch by the real clock, which a stall of this process could run out.
+  const timeout = vi.spyOn(AbortSignal, 'timeout').mockReturnValue(new AbortController().signal);
+  onTestFinished(() => timeout.mockRestore());
   const state = { fetches: 0, nowMs: 0 };
   const provider = createServer((_, response) => {
     state.fetches++;

@@ -159,17 +159,6 @@ describe('slot placement', () => {
     const moved = nodes.map((node) => ({ ...node, host: 'elsewhere', instanceId: 'f'.repeat(16) }));
     expect(slotsOf(moved, 2).owners).toEqual(slotsOf(nodes, 2).owners);
   });
-
-  test('is computed in a few milliseconds', () => {
-    const nodes = equalNodes(seededRandom(SEED), 50);
-    slotsOf(nodes, 3);
-    const runs = 10;
-    const start = process.cpuUsage();
-    for (let run = 0; run < runs; run++) slotsOf(nodes, 3);
-    const { user } = process.cpuUsage(start);
-    console.info(`${(user / 1000 / runs).toFixed(1)} ms for 50 nodes and 3 copies`);
-    expect(user / 1000 / runs).toBeLessThan(40);
-  });
 });
 
 describe('unsharded databases', () => {

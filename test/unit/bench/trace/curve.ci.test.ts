@@ -3,7 +3,7 @@ import { estimatedRun, realRun, type Workload } from '../../../../bench/trace/cu
 import { seededRandom } from '../../../../src/base/random.js';
 import { MIB } from '../../../../src/base/sizes.js';
 import { POLICIES, type Policy } from '../../../../src/config/config.js';
-import { bySet } from '../../../support/sets.js';
+import { bySet, nightlyAfterFirst } from '../../../support/sets.js';
 
 const KEY_COUNT = 200_000;
 const REQUESTS = 60_000;
@@ -19,14 +19,17 @@ function workloadOf(policy: Policy, seed: number): Workload {
   return { keys, copies, policy, valueBytes: 800, readsPerSecond: 2000, seed };
 }
 
-it.each(TRIED_POLICIES)('the curve of %s is within 3 points of real runs', (policy) => {
-  const workload = workloadOf(policy, 1 + POLICIES.indexOf(policy));
-  const { curve, rate } = estimatedRun(workload, 12 * MIB);
-  expect(rate).toBeLessThan(0.7);
-  expect(curve.points).toHaveLength(4);
-  const reads = Math.round((curve.reads_per_second * curve.window_ms) / 1000);
-  for (const { memory_bytes, hit_ratio } of curve.points) {
-    const hits = realRun(workload, memory_bytes).subarray(-reads);
-    expect(Math.abs(hit_ratio - hits.reduce((sum, hit) => sum + hit) / reads)).toBeLessThan(0.03);
-  }
-});
+it.each(nightlyAfterFirst(TRIED_POLICIES))(
+  'the curve of %s is within 3 points of real runs',
+  (policy) => {
+    const workload = workloadOf(policy, 1 + POLICIES.indexOf(policy));
+    const { curve, rate } = estimatedRun(workload, 12 * MIB);
+    expect(rate).toBeLessThan(0.7);
+    expect(curve.points).toHaveLength(4);
+    const reads = Math.round((curve.reads_per_second * curve.window_ms) / 1000);
+    for (const { memory_bytes, hit_ratio } of curve.points) {
+      const hits = realRun(workload, memory_bytes).subarray(-reads);
+      expect(Math.abs(hit_ratio - hits.reduce((sum, hit) => sum + hit) / reads)).toBeLessThan(0.03);
+    }
+  },
+);

@@ -30,6 +30,7 @@ import {
   writeEnvelope,
 } from '../../../../src/cluster/transport/envelope.js';
 import { RPC_BODY_MAX } from '../../../../src/cluster/transport/rpc.js';
+import { bySet } from '../../../support/sets.js';
 
 const LONGEST: MemberRecord = {
   id: 'i'.repeat(64),
@@ -149,7 +150,7 @@ describe('gossip messages', () => {
     const seed = 20_261_120;
     const random = seededRandom(seed);
     const valid = Buffer.concat(ALL.map((message) => encodeMessage(message)));
-    for (let round = 0; round < 20_000; round++) {
+    for (let round = 0; round < bySet({ ci: 4000, nightly: 20_000 }); round++) {
       const bytes = Buffer.from(valid.subarray(0, 1 + random.below(valid.length)));
       for (let flips = random.below(4); flips > 0; flips--) {
         bytes[random.below(bytes.length)] = random.below(256);

@@ -10,7 +10,7 @@ import {
 import { World } from '../../../sim/world.js';
 import { bySet } from '../../../support/sets.js';
 
-const SEEDS = Array.from({ length: bySet({ quick: 2, nightly: 10 }) }, (_, n) => n + 1);
+const SEEDS = Array.from({ length: bySet({ quick: 1, nightly: 10 }) }, (_, n) => n + 1);
 
 /** Simulated hosts. `seen` lists the distinct clusters that their nodes report. */
 class TestCluster {

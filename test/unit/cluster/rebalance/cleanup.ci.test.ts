@@ -39,6 +39,8 @@ class Pair {
   readonly view = new ClusterView();
   reachable = true;
   refusesMerges = false;
+  /** Counts the passes that have dropped a key. */
+  finishedPasses = 0;
   /** Runs between a request to the owner and its response. */
   onRequest = (): void => {};
   readonly cleanup: Cleanup;
@@ -51,7 +53,7 @@ class Pair {
       view: this.view,
       clock: systemClock,
       timers: systemTimers,
-      log: SILENT,
+      log: { ...SILENT, info: () => void this.finishedPasses++ },
       delayMs,
       beforePass: () => true,
       lane: this.a.lane,
@@ -127,7 +129,7 @@ describe('Cleanup', () => {
   test('scans again only after a write', async () => {
     const pair = new Pair();
     pair.view.setTopology(topologyOf(2, ['a', 'b']));
-    await pair.until(() => pair.held(pair.a).size === pair.owned.length);
+    await pair.until(() => pair.finishedPasses > 0);
     const pushes = vi.spyOn(pair.a.lane, 'push');
     let ticks = 0;
     await pair.until(() => ++ticks > 20, 3_600_000);

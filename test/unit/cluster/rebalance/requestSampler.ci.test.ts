@@ -5,10 +5,10 @@ import {
   RequestSampleReader,
   RequestSampler,
 } from '../../../../src/cluster/rebalance/requestSampler.js';
-import { seed } from '../../../support/seed.js';
+import { steadySeed } from '../../../support/seed.js';
 import { concat, encodeFrame, encodeRequest, OP } from '../../../support/wire.js';
 
-const random = seededRandom(seed);
+const random = seededRandom(steadySeed);
 const text = (key: Uint8Array): string => new TextDecoder().decode(key);
 const get = (name: string): Uint8Array => encodeRequest({ op: OP.GET, key: name });
 

@@ -147,7 +147,7 @@ async function checkBounds(cold: number, hot: number): Promise<void> {
   expect(written / user).toBeLessThan(2.5);
 }
 
-test('bounds space and write amplification', async () => {
+test('bounds space and write amplification @nightly', async () => {
   await checkBounds(0, 10_000);
 });
 
@@ -169,8 +169,7 @@ test('leaves a damaged file in place and reports it', async () => {
   await expect(compactor.compact()).rejects.toThrow(expectedError);
   expect(filesOf(log).slice(0, before.length)).toEqual(before);
   compactor.maybeCompact();
-  await new Promise((resolve) => setTimeout(resolve, 100));
-  expect(messages.join()).toMatch(expectedError);
+  await expect.poll(() => messages.join()).toMatch(expectedError);
 });
 
 test('stop cancels compaction and leaves no orphaned file', async () => {

@@ -6,6 +6,7 @@ import { systemDevice } from '../../../../src/persistence/disk/device.js';
 import { parseFileNumber } from '../../../../src/persistence/disk/fileNames.js';
 import { RUNNING } from '../../../../src/persistence/wal/walState.js';
 import { MIB } from '../../../support/rig.js';
+import { nightlyAfterFirst } from '../../../support/sets.js';
 import { STATUS } from '../../../support/wire.js';
 import { compactUntilIdle, openCompacted, recoverCopy } from '../support/compactionRig.js';
 import { FaultyDevice } from '../support/faultyDevice.js';
@@ -63,10 +64,12 @@ function smallDevice(folder: string, bytes: number): FaultyDevice {
   return device;
 }
 
-test.each([
-  ['only hot keys', 0],
-  ['hot and cold keys', 800],
-])('reclaims space on a disk full of overwritten data: %s', async (_, cold) => {
+test.each(
+  nightlyAfterFirst([
+    ['only hot keys', 0],
+    ['hot and cold keys', 800],
+  ]),
+)('reclaims space on a disk full of overwritten data: %s', async (_, cold) => {
   const folder = newFolder();
   const { log, compactor } = openCompacted({ folder, device: smallDevice(folder, 2_000_000) });
   const { rig, writer, walState } = log;

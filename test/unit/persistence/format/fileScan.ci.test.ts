@@ -8,6 +8,7 @@ import { FILE_HEADER_BYTES } from '../../../../src/persistence/format/fileHeader
 import { encodeRecord, recordBytes } from '../../../../src/persistence/format/record.js';
 import { type FileReport, verifyFile } from '../../../../src/persistence/format/verify.js';
 import { replayLine, seed } from '../../../support/seed.js';
+import { bySet, sampleOf } from '../../../support/sets.js';
 import { fileOf, newFolder, putRecord, readKeys } from '../support/files.js';
 
 const FILE = 'test/unit/persistence/format/fileScan.ci.test.ts';
@@ -69,7 +70,7 @@ test('reads blocks larger than the buffer and records larger than a block', () =
 
 test('truncation at any byte yields exactly the complete blocks', () => {
   const folder = newFolder();
-  const ends = writeBlocks(folder, 40);
+  const ends = writeBlocks(folder, bySet({ ci: 8, nightly: 40 }));
   const path = logPath(folder, 1);
   for (let length = statSync(path).size; length >= FILE_HEADER_BYTES; length--) {
     truncateSync(path, length);
@@ -88,7 +89,8 @@ test('detects every single-bit flip', () => {
   const path = logPath(folder, 1);
   const bytes = readFileSync(path);
   const before = verify(folder);
-  for (let bit = 0; bit < bytes.length * 8; bit++) {
+  // This stride reaches every byte, and each position of a bit.
+  for (const bit of sampleOf([...Array(bytes.length * 8).keys()], 7)) {
     const at = bit >> 3;
     bytes[at] = (bytes[at] ?? 0) ^ (1 << (bit & 7));
     writeFileSync(path, bytes);

@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { seededRandom } from '../../../../src/base/random.js';
 import { MIB } from '../../../support/rig.js';
-import { replayLine, seed } from '../../../support/seed.js';
+import { replayLine, steadySeed } from '../../../support/seed.js';
 import { FLAG, OP } from '../../../support/wire.js';
 import { LogRig } from '../support/logRig.js';
 import { recoverRig } from '../support/recoveryRig.js';
@@ -39,7 +39,7 @@ test.each([
   const { folder, rig: before } = writeOversizedLog(ahead);
   const tier = hasTier ? { minValueBytes: 256, bytes: 64 * MIB, stubs: KEYS } : undefined;
   const options = { folder, memoryBytes, nowMs: before.nowMs, tier };
-  const { rig } = await recoverRig({ ...options, random: seededRandom(seed) });
+  const { rig } = await recoverRig({ ...options, random: seededRandom(steadySeed) });
   expect(rig.get('counter')).toBe(`${WRITES - 1}`);
   expect(rig.scan().length).toBeGreaterThan(hasTier ? 15_000 : 3500);
   for (let n = WRITES - (hasTier ? 1000 : KEYS); n < WRITES; n++) {

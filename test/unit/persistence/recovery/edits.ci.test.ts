@@ -30,7 +30,7 @@ import { decodeElements } from '../../../support/packedElements.js';
 import { fingerprintOf, grow, mergeAll, partsOf } from '../../../support/parts.js';
 import { ALL_PERMISSIONS, MIB, Rig } from '../../../support/rig.js';
 import { replayLine, seed } from '../../../support/seed.js';
-import { bySet } from '../../../support/sets.js';
+import { bySet, nightlyAfterFirst } from '../../../support/sets.js';
 import { TestKeyspace } from '../../../support/testKeyspace.js';
 import { encodeFrame, FLAG, OP, type Request, STATUS } from '../../../support/wire.js';
 import { fileOf, headerOf, newFolder } from '../support/files.js';
@@ -169,7 +169,7 @@ describe('a restart after random edits and compactions', () => {
     expect(await runRandomEdits(steps, {}), replayLine(FILE)).toEqual([]);
   });
 
-  test('does so in two arenas, with encryption', async () => {
+  test('does so in two arenas, with encryption @nightly', async () => {
     const options = { arenas: 2, device: encryptedDevice(GOLDEN_KEYS) };
     expect(await runRandomEdits(steps, options), replayLine(FILE)).toEqual([]);
   });
@@ -511,16 +511,19 @@ describe('a collection above the largest value', () => {
     return { log, parts: [...partsOf(source, 'key')] };
   }
 
-  test.each(TYPES)('of the type %d survives compactions between its edits', async (type) => {
-    const log = openLog(small, { fileBytes: 30_000 });
-    const compactor = inlineCompactor(log, { fileBytes: 30_000 });
-    for (let round = 0; round < 6; round++) {
-      grow(log.rig, type, 'key', [200 * round, 200 * round + 200]);
+  test.each(nightlyAfterFirst(TYPES))(
+    'of the type %d survives compactions between its edits',
+    async (type) => {
+      const log = openLog(small, { fileBytes: 30_000 });
+      const compactor = inlineCompactor(log, { fileBytes: 30_000 });
+      for (let round = 0; round < 6; round++) {
+        grow(log.rig, type, 'key', [200 * round, 200 * round + 200]);
+        await expectRestored(log);
+        expect(await compactor.compact()).toBe(true);
+      }
       await expectRestored(log);
-      expect(await compactor.compact()).toBe(true);
-    }
-    await expectRestored(log);
-  });
+    },
+  );
 
   test('is under one of its names after a crash at any step of a RENAME', async () => {
     const log = openLog(small, { fileBytes: 30_000 });

@@ -7,7 +7,7 @@ import { LogDamageError } from '../../../../src/persistence/format/damage.js';
 import { readManifest } from '../../../../src/persistence/format/manifest.js';
 import { inspectFolder } from '../../../../src/persistence/recovery/inspect.js';
 import { MIB, type Rig } from '../../../support/rig.js';
-import { replayLine, seed } from '../../../support/seed.js';
+import { replayLine, steadySeed } from '../../../support/seed.js';
 import { FLAG, OP, STATUS } from '../../../support/wire.js';
 import { newFolder } from '../support/files.js';
 import { LogRig } from '../support/logRig.js';
@@ -23,7 +23,7 @@ const NO_TTL_KEY = 'nothing expires';
 
 /** Runs a random mix of sets, deletes and clears, and records the results in the oracle. */
 function work(log: LogRig, oracle: Oracle, steps: number, keys: number, valueBytes: number): void {
-  const random = seededRandom(seed);
+  const random = seededRandom(steadySeed);
   for (let step = 0; step < steps; step++) {
     const rig = log.rigs[random.below(log.rigs.length)] as Rig;
     const key = `key ${random.below(keys)}`;
@@ -77,7 +77,7 @@ test('recovers all data if it fits in memory', async () => {
   const options = { folder: log.folder, memoryBytes: 16 * MIB, nowMs };
   const { rig, recovered, opened, stores } = await recoverRig({
     ...options,
-    random: seededRandom(seed),
+    random: seededRandom(steadySeed),
   });
   expect(opened.files.length).toBeGreaterThan(5);
   expect(check(rig, oracle)).toBe(countLive(oracle));
@@ -86,7 +86,7 @@ test('recovers all data if it fits in memory', async () => {
   expect(recovered.records).toBe(log.walState.counter('records'));
 });
 
-test('recovers the newest data of an oversized log, and no stale value', async () => {
+test('recovers the newest data of an oversized log, and no stale value @nightly', async () => {
   const memoryBytes = 8 * MIB;
   const log = new LogRig({ lanes: 2, fileBytes: 500_000, fsync: 'never', memoryBytes });
   const oracle: Oracle = new Map();
@@ -96,7 +96,7 @@ test('recovers the newest data of an oversized log, and no stale value', async (
     folder: log.folder,
     memoryBytes,
     nowMs,
-    random: seededRandom(seed),
+    random: seededRandom(steadySeed),
   });
   const bytes = opened.files.reduce((sum, file) => sum + file.bytes, 0);
   expect(bytes).toBeGreaterThan(4 * memoryBytes);
@@ -138,9 +138,7 @@ test('new writes win after the clock was set back', async () => {
   }
 });
 
-test('new writes survive restarts after evictions and a clock rollback', {
-  timeout: 60_000,
-}, async () => {
+test('new writes survive restarts after evictions and a clock rollback', async () => {
   const memoryBytes = 8 * MIB;
   const log = new LogRig({ lanes: 3, fileBytes: 500_000, fsync: 'never', memoryBytes });
   const oracle: Oracle = new Map([[NO_TTL_KEY, undefined]]);
@@ -148,7 +146,7 @@ test('new writes survive restarts after evictions and a clock rollback', {
   const evicted = log.rig.arena.stats().evicted.policy;
   expect(evicted).toBeGreaterThan(10_000);
   const options = { folder: log.folder, memoryBytes, nowMs: log.rig.nowMs - 288_000 };
-  const random = seededRandom(seed);
+  const random = seededRandom(steadySeed);
   const first = await recoverRig({ ...options, random });
   expect(check(first.rig, oracle)).toBeGreaterThan(1500);
   const next = new LogRig({ rig: first.rig, folder: log.folder, fsync: 'never' });

@@ -16,7 +16,7 @@ import { canonical, pack } from '../../../support/collections.js';
 import { describeKey, edit, type Key, transact } from '../../../support/edits.js';
 import { ALL_PERMISSIONS, MIB, Rig } from '../../../support/rig.js';
 import { replayLine, seed } from '../../../support/seed.js';
-import { bySet } from '../../../support/sets.js';
+import { bySet, nightlyAfterFirst } from '../../../support/sets.js';
 import { decodeResponses, encodeFrame, FLAG, OP } from '../../../support/wire.js';
 import { newFolder } from '../support/files.js';
 import { inlineCompactor } from '../support/inlineCompactor.js';
@@ -92,40 +92,43 @@ function writeAtRandom(rig: Rig, random: Random, key: Uint8Array, isSet: boolean
     rig.set(key, pack(TYPE_SET, members(draw === 3 ? 20 : 400)), { encoding: TYPE_SET, ...more });
 }
 
-test.each([false, true])('random renewals survive restarts; with peers: %s', async (hasPeers) => {
-  const random = seededRandom(seed);
-  const keys = Array.from({ length: 12 }, (_, n) => storedKey(n % 2, Buffer.from(`key ${n}`)));
-  const folder = newFolder();
-  let rig = new Rig({ ...SIZES, lanes: 4 });
-  // Each round continues with the recovered store, whose items must remember their puts.
-  for (let round = 0; round < bySet({ quick: 5, nightly: 150 }); round++) {
-    const log = new LogRig({ rig, folder, lanes: 4, fsync: 'never', fileBytes: 50_000 });
-    const compactor = inlineCompactor(log, {});
-    const peers = rig.store.openAllFeeds('peers');
-    rig.store.publish(hasPeers, 'peers');
-    for (let step = 0; step < 300; step++) {
-      const n = random.below(keys.length);
-      writeAtRandom(log.rigs[random.below(3)] as Rig, random, keys[n] as Uint8Array, n >= 8);
-      for (const lane of log.rigs) lane.nowMs++;
-      for (const feed of peers) feed.skip();
-      if (random.below(500) === 0) rig.call({ op: OP.CLEAR, encoding: clearTarget(1) });
-      if (random.below(5) === 0 || step % 8 === 0) log.writer.commit();
-      if (random.below(60) === 0) expect(await compactor.compact()).toBe(true);
+test.each(nightlyAfterFirst([true, false]))(
+  'random renewals survive restarts; with peers: %s',
+  async (hasPeers) => {
+    const random = seededRandom(seed);
+    const keys = Array.from({ length: 12 }, (_, n) => storedKey(n % 2, Buffer.from(`key ${n}`)));
+    const folder = newFolder();
+    let rig = new Rig({ ...SIZES, lanes: 4 });
+    // Each round continues with the recovered store, whose items must remember their puts.
+    for (let round = 0; round < bySet({ quick: 5, nightly: 150 }); round++) {
+      const log = new LogRig({ rig, folder, lanes: 4, fsync: 'never', fileBytes: 50_000 });
+      const compactor = inlineCompactor(log, {});
+      const peers = rig.store.openAllFeeds('peers');
+      rig.store.publish(hasPeers, 'peers');
+      for (let step = 0; step < 300; step++) {
+        const n = random.below(keys.length);
+        writeAtRandom(log.rigs[random.below(3)] as Rig, random, keys[n] as Uint8Array, n >= 8);
+        for (const lane of log.rigs) lane.nowMs++;
+        for (const feed of peers) feed.skip();
+        if (random.below(500) === 0) rig.call({ op: OP.CLEAR, encoding: clearTarget(1) });
+        if (random.below(5) === 0 || step % 8 === 0) log.writer.commit();
+        if (random.below(60) === 0) expect(await compactor.compact()).toBe(true);
+      }
+      log.writer.close();
+      const restarted = await recoverUnlocked({
+        ...SIZES,
+        folder,
+        nowMs: rig.nowMs,
+        lanes: 3,
+        random,
+      });
+      const [had, has] = [rig, restarted.rig].map((of) => keys.map((it) => stateOf(of, it)));
+      expect(has, replayLine(FILE)).toEqual(had);
+      expect(restarted.recovered.rejected, replayLine(FILE)).toBe(0);
+      rig = restarted.rig;
     }
-    log.writer.close();
-    const restarted = await recoverUnlocked({
-      ...SIZES,
-      folder,
-      nowMs: rig.nowMs,
-      lanes: 3,
-      random,
-    });
-    const [had, has] = [rig, restarted.rig].map((of) => keys.map((it) => stateOf(of, it)));
-    expect(has, replayLine(FILE)).toEqual(had);
-    expect(restarted.recovered.rejected, replayLine(FILE)).toBe(0);
-    rig = restarted.rig;
-  }
-});
+  },
+);
 
 describe('a restart', () => {
   test('keeps an acknowledged renewal if a later one has lost its put', async () => {

@@ -15,7 +15,7 @@ import { FLAG_WITH_RANK, TYPE_SET } from '../../../../src/protocol/wire.js';
 import { pack } from '../../../support/collections.js';
 import { edit } from '../../../support/edits.js';
 import { MIB, type Rig } from '../../../support/rig.js';
-import { replayLine, seed } from '../../../support/seed.js';
+import { replayLine, steadySeed } from '../../../support/seed.js';
 import { nightlyAfterFirst } from '../../../support/sets.js';
 import { FLAG, OP, STATUS } from '../../../support/wire.js';
 import { compactUntilIdle } from '../support/compactionRig.js';
@@ -121,32 +121,38 @@ describe('with other settings', () => {
     },
   );
 
-  test.each([100, 1000])('a disk tier has the hot values of %i bytes in memory', async (bytes) => {
-    const memoryBytes = (bytes === 100 ? 2 : 4) * MIB;
-    const node = new FullNode({ store: { memoryBytes }, valueBytes: bytes });
-    node.load(2);
-    await node.save();
-    const { rig } = await node.restart({ tier: TIER });
-    const inMemory = ranksOf(rig);
-    const hottest = Array.from({ length: 50 }, (_, n) => `key ${n}`);
-    expect(
-      hottest.filter((key) => !inMemory.has(key)),
-      REPLAY,
-    ).toEqual([]);
-    expect(node.hitRatio() - node.hitRatio(rig), REPLAY).toBeLessThan(3);
-  });
+  test.each(nightlyAfterFirst([100, 1000]))(
+    'a disk tier has the hot values of %i bytes in memory',
+    async (bytes) => {
+      const memoryBytes = (bytes === 100 ? 2 : 4) * MIB;
+      const node = new FullNode({ store: { memoryBytes }, valueBytes: bytes });
+      node.load(2);
+      await node.save();
+      const { rig } = await node.restart({ tier: TIER });
+      const inMemory = ranksOf(rig);
+      const hottest = Array.from({ length: 50 }, (_, n) => `key ${n}`);
+      expect(
+        hottest.filter((key) => !inMemory.has(key)),
+        REPLAY,
+      ).toEqual([]);
+      expect(node.hitRatio() - node.hitRatio(rig), REPLAY).toBeLessThan(3);
+    },
+  );
 
   // Values of these sizes take more memory than estimated, and so part of that for the stubs.
-  test.each([3400, 6000])('a disk tier keeps every key with values of %i bytes', async (bytes) => {
-    const node = new FullNode({ store: { tier: TIER }, valueBytes: bytes });
-    const keys = Math.floor(1.5 * node.capacity);
-    node.run(keys, (n) => ({ op: OP.SET, key: `key ${n}`, value: new Uint8Array(bytes) }));
-    await node.save();
-    for (const memoryBytes of [2 * MIB, 3 * MIB, 4 * MIB]) {
-      const { rig } = await node.restart({ tier: TIER, memoryBytes });
-      expect(rig.scan('key ', 10_000).length, `in ${memoryBytes} bytes`).toBe(keys);
-    }
-  });
+  test.each(nightlyAfterFirst([3400, 6000]))(
+    'a disk tier keeps every key with values of %i bytes',
+    async (bytes) => {
+      const node = new FullNode({ store: { tier: TIER }, valueBytes: bytes });
+      const keys = Math.floor(1.5 * node.capacity);
+      node.run(keys, (n) => ({ op: OP.SET, key: `key ${n}`, value: new Uint8Array(bytes) }));
+      await node.save();
+      for (const memoryBytes of [2 * MIB, 3 * MIB, 4 * MIB]) {
+        const { rig } = await node.restart({ tier: TIER, memoryBytes });
+        expect(rig.scan('key ', 10_000).length, `in ${memoryBytes} bytes`).toBe(keys);
+      }
+    },
+  );
 });
 
 test.each(nightlyAfterFirst(POLICIES.slice(0, 2)))(
@@ -183,7 +189,7 @@ test.each(nightlyAfterFirst(POLICIES.slice(0, 2)))(
 test('a stale set brings back no old value, and keeps the newest writes', async () => {
   const node = new FullNode();
   const { rig } = node;
-  const random = seededRandom(seed);
+  const random = seededRandom(steadySeed);
   rig.arena.publish(true, 'peers');
   const peers = rig.arena.openFeed(0, 'peers');
   const latest = new Map<string, string | undefined>();
@@ -244,39 +250,42 @@ test.each([
   }
 });
 
-describe.each(QUOTA_MODES)('a database within its quota in the mode %s', (mode) => {
-  const keyOf = (database: number, n: number): Uint8Array =>
-    storedKey(database, Buffer.from(`${n}`));
+describe.each(nightlyAfterFirst(QUOTA_MODES))(
+  'a database within its quota in the mode %s',
+  (mode) => {
+    const keyOf = (database: number, n: number): Uint8Array =>
+      storedKey(database, Buffer.from(`${n}`));
 
-  test('comes first, whatever the set knows of it', async () => {
-    const quotas: Quota[] = [
-      { database: 1, bytes: MIB / 4, mode },
-      { database: 2, bytes: MIB / 4, mode: 'evict' },
-      { database: 3, bytes: MIB / 4, mode: 'volatile' },
-    ];
-    const node = new FullNode({ store: { quotas } });
-    const write = (database: number, from: number, count: number, bytes: number): void => {
-      const more = { op: OP.SET, value: new Uint8Array(bytes), ttlMs: 3_600_000 };
-      node.run(count, (n) => ({ ...more, key: keyOf(database, from + n) }));
-    };
-    const keysOf = (rig: Rig): number[] => rig.store.stats().databases.map(({ keys }) => keys);
-    write(1, 0, 250, 200);
-    write(2, 0, 2500, 2000);
-    write(3, 0, 2500, 2000);
-    expect(keysOf((await node.restart()).rig)[1]).toBe(250);
-    await node.save();
-    write(1, 250, 250, 200);
-    write(0, 0, 3000, 2000);
-    const crashed = await node.restart();
-    expect([keysOf(crashed.rig)[1], crashed.stores]).toEqual([500, 1]);
-    // Peers may repair the writes that it has missed, however old.
-    expect(watermarkOf(crashed.rig, keyOf(1, -1))).toBe(0n);
-    expect(watermarkOf(crashed.rig, keyOf(2, -1))).toBeGreaterThan(0n);
-    await node.save();
-    const [, within, ...atQuota] = keysOf((await node.restart({ memoryBytes: 2 * MIB })).rig);
-    expect([within, ...atQuota.slice(0, 2)]).toEqual(keysOf(node.rig).slice(1, 4));
-  });
-});
+    test('comes first, whatever the set knows of it', async () => {
+      const quotas: Quota[] = [
+        { database: 1, bytes: MIB / 4, mode },
+        { database: 2, bytes: MIB / 4, mode: 'evict' },
+        { database: 3, bytes: MIB / 4, mode: 'volatile' },
+      ];
+      const node = new FullNode({ store: { quotas } });
+      const write = (database: number, from: number, count: number, bytes: number): void => {
+        const more = { op: OP.SET, value: new Uint8Array(bytes), ttlMs: 3_600_000 };
+        node.run(count, (n) => ({ ...more, key: keyOf(database, from + n) }));
+      };
+      const keysOf = (rig: Rig): number[] => rig.store.stats().databases.map(({ keys }) => keys);
+      write(1, 0, 250, 200);
+      write(2, 0, 2500, 2000);
+      write(3, 0, 2500, 2000);
+      expect(keysOf((await node.restart()).rig)[1]).toBe(250);
+      await node.save();
+      write(1, 250, 250, 200);
+      write(0, 0, 3000, 2000);
+      const crashed = await node.restart();
+      expect([keysOf(crashed.rig)[1], crashed.stores]).toEqual([500, 1]);
+      // Peers may repair the writes that it has missed, however old.
+      expect(watermarkOf(crashed.rig, keyOf(1, -1))).toBe(0n);
+      expect(watermarkOf(crashed.rig, keyOf(2, -1))).toBeGreaterThan(0n);
+      await node.save();
+      const [, within, ...atQuota] = keysOf((await node.restart({ memoryBytes: 2 * MIB })).rig);
+      expect([within, ...atQuota.slice(0, 2)]).toEqual(keysOf(node.rig).slice(1, 4));
+    });
+  },
+);
 
 describe('the file', () => {
   function openSmall(options: FullNodeOptions = {}): { node: FullNode; path: string } {

@@ -6,7 +6,7 @@ import type { Device } from '../../../../src/persistence/disk/device.js';
 import { Locator } from '../../../../src/persistence/tier/locator.js';
 import type { StoreOptions } from '../../../../src/store/store.js';
 import { MIB, Rig } from '../../../support/rig.js';
-import { seed } from '../../../support/seed.js';
+import { steadySeed } from '../../../support/seed.js';
 import { OP, type Request, STATUS } from '../../../support/wire.js';
 import { zipf } from '../../../support/zipf.js';
 import { newFolder } from './files.js';
@@ -53,7 +53,7 @@ export class FullNode {
     this.#value = new Uint8Array(valueBytes);
     this.capacity = Math.floor(memoryBytes / (valueBytes + 40));
     this.#keys = 12 * this.capacity;
-    this.#draw = zipf(this.#keys, SKEW, seededRandom(seed));
+    this.#draw = zipf(this.#keys, SKEW, seededRandom(steadySeed));
   }
 
   /** Runs requests in batches, a millisecond apart, and logs their writes. */

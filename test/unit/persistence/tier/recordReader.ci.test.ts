@@ -233,9 +233,7 @@ test('caches open files and closes those beyond the limit', async () => {
   expect(opened).toBe(1);
   for (const sought of all) expect(await read(reader, sought)).toEqual(valueFor(0, 300));
   expect(opened).toBe(100);
-  await new Promise((resolve) => setTimeout(resolve, 5));
-  expect(closed).toBe(100 - 64);
+  await expect.poll(() => closed).toBe(100 - 64);
   reader.close();
-  await new Promise((resolve) => setTimeout(resolve, 5));
-  expect(closed).toBe(100);
+  await expect.poll(() => closed).toBe(100);
 });

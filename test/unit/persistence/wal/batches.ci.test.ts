@@ -10,6 +10,7 @@ import { changeSequence } from '../../../../src/store/consistentCut.js';
 import { InlineLog } from '../../../faults/crash/inlineLog.js';
 import { MemoryDevice } from '../../../faults/crash/memoryDevice.js';
 import { MIB, Rig, START_MS } from '../../../support/rig.js';
+import { sampleOf } from '../../../support/sets.js';
 import { FaultyDevice } from '../support/faultyDevice.js';
 import { recoverUnlocked } from '../support/recoveryRig.js';
 
@@ -93,7 +94,7 @@ test('a crash at any disk call tears no batch, and a kill loses no written one',
     if (n === 3) await log.compact();
   }
   expect(log.walState.counter('compactions')).toBe(1);
-  for (const [n, [crashed, atLeast]] of crashes.entries())
+  for (const [n, [crashed, atLeast]] of sampleOf(crashes, 5).entries())
     expect(await recovered(crashed, n % 2 === 0)).toBeGreaterThanOrEqual(atLeast);
 });
 

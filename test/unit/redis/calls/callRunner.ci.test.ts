@@ -370,7 +370,7 @@ describe('the permissions of a call', () => {
     const forwarded = authorize(f.session(await principalWith(GRANTS)), request) as Uint8Array;
     const peer = f.session(PEER);
     f.pipeline.submit(peer, forwarded);
-    await expect.poll(() => f.runFor(20, [], peer), { timeout: 30_000 }).toEqual([':1']);
+    await expect.poll(() => f.runFor(20, [], peer)).toEqual([':1']);
     expect(f.refusals).toEqual(['role get ann 127.0.0.1', 'role rename ann 127.0.0.1']);
     expect(f.run(call('exists w5'))).toEqual([':0']);
     // A client could otherwise put another user into the audit log.
@@ -384,7 +384,7 @@ describe('a script', () => {
   async function evaluate(f: Fixture, script: string, session = f.client): Promise<string> {
     const outcomes = f.runFor(0, [call(['eval', script, '1', 'k'])], session);
     const poll = (): number => outcomes.push(...f.runFor(1, [], session));
-    await expect.poll(poll, { timeout: 30_000, interval: 1 }).toBe(1);
+    await expect.poll(poll, { interval: 1 }).toBe(1);
     return outcomes[0] as string;
   }
   const PUBLISH = "redis.call('publish', 'news', 'a')";

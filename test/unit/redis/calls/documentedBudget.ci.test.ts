@@ -10,6 +10,7 @@ import { OP_CALL, TYPE_LIST } from '../../../../src/protocol/wire.js';
 import { frameOf } from '../../../e2e/support/rawSocket.js';
 import { fillCommand } from '../../../support/commandExamples.js';
 import { PipelineHarness } from '../../../support/pipelineHarness.js';
+import { nightlyAfterFirst } from '../../../support/sets.js';
 
 type Command = readonly (string | Buffer)[];
 
@@ -44,24 +45,35 @@ const CASES = Object.keys(ROWS).flatMap((row) => {
   return Number.isNaN(small) ? cases : [...cases, { row, count: small, heapMib: 32 }];
 });
 
-it.each(CASES)('$row: $count with $heapMib MiB', async ({ row, count = 0, heapMib }) => {
-  expect(count).toBeGreaterThan(0);
-  const work = { maxWork: DEFAULT_MAX_WORK, maxHeapBytes: heapMib * MIB };
-  const harness = new PipelineHarness(1, 64 * MIB, 16 * MIB, undefined, undefined, undefined, work);
-  const session = harness.session();
-  for (const command of ROWS[row]?.(count) ?? []) {
-    const commands = [command.map((word) => Buffer.from(word))];
-    const value = encodeCall({ version: 2, commands, watched: [] });
-    harness.pipeline.submit(session, frameOf({ id: 0, opcode: OP_CALL, key: 'k', value }));
-    const respond = (): number => {
-      harness.timers.runUntilIdle();
-      return session.responses.length;
-    };
-    await expect.poll(respond, { interval: 5 }).toBe(1);
-    const { status, body = [] } = session.responses.pop() ?? {};
-    expect([status, Buffer.from(body.slice(0, 80)).toString()]).toEqual([
-      0,
-      expect.stringMatching(/^[+:*]/),
-    ]);
-  }
-});
+it.each(nightlyAfterFirst(CASES))(
+  '$row: $count with $heapMib MiB',
+  async ({ row, count = 0, heapMib }) => {
+    expect(count).toBeGreaterThan(0);
+    const work = { maxWork: DEFAULT_MAX_WORK, maxHeapBytes: heapMib * MIB };
+    const harness = new PipelineHarness(
+      1,
+      64 * MIB,
+      16 * MIB,
+      undefined,
+      undefined,
+      undefined,
+      work,
+    );
+    const session = harness.session();
+    for (const command of ROWS[row]?.(count) ?? []) {
+      const commands = [command.map((word) => Buffer.from(word))];
+      const value = encodeCall({ version: 2, commands, watched: [] });
+      harness.pipeline.submit(session, frameOf({ id: 0, opcode: OP_CALL, key: 'k', value }));
+      const respond = (): number => {
+        harness.timers.runUntilIdle();
+        return session.responses.length;
+      };
+      await expect.poll(respond, { interval: 5 }).toBe(1);
+      const { status, body = [] } = session.responses.pop() ?? {};
+      expect([status, Buffer.from(body.slice(0, 80)).toString()]).toEqual([
+        0,
+        expect.stringMatching(/^[+:*]/),
+      ]);
+    }
+  },
+);

@@ -9,7 +9,7 @@ import { STREAM_GENERATORS, STREAM_NAMES } from '../../../compat/differential/st
 import { mergeOf, pack, TINY_TREES } from '../../../support/collections.js';
 import { storeCommand } from '../../../support/commandExamples.js';
 import { MIB, Rig, START_MS } from '../../../support/rig.js';
-import { replayLine, seed } from '../../../support/seed.js';
+import { replayLine, steadySeed } from '../../../support/seed.js';
 import { bySet } from '../../../support/sets.js';
 import { streamOf } from '../../../support/streamValues.js';
 import { TestKeyspace } from '../../../support/testKeyspace.js';
@@ -43,7 +43,7 @@ it.each([
   ['three arenas', { arenas: 3, memoryBytes: 48 * MIB }],
 ])('a replica with another clock gets the same streams from the records, with %s', (_, options) => {
   const [master, replica] = [open(options), open(options)];
-  const draw = new LargeDraw(seededRandom(seed));
+  const draw = new LargeDraw(seededRandom(steadySeed));
   const drawCommand = () => {
     const name = draw.pick(STREAM_NAMES);
     return flatten([name.split('|'), STREAM_GENERATORS[name]?.(draw) ?? []]);

@@ -15,6 +15,7 @@ import { CallFixture, call } from '../../../support/callFixture.js';
 import { argumentListsOf, fillCommand } from '../../../support/commandExamples.js';
 import { MIB, Rig } from '../../../support/rig.js';
 import { replayLine, seed } from '../../../support/seed.js';
+import { nightlyAfterFirst } from '../../../support/sets.js';
 import { TestKeyspace } from '../../../support/testKeyspace.js';
 import { encodeStub } from '../../../support/wire.js';
 
@@ -36,7 +37,7 @@ const addLong = (group: string, bytes: number): string[] =>
 
 beforeAll(loadScriptEngine);
 
-describe.each([20_000, 100_000])('with an element of %i bytes', (bytes) => {
+describe.each(nightlyAfterFirst([100_000, 20_000]))('with an element of %i bytes', (bytes) => {
   const COUNT = 20_000;
 
   test.each([
@@ -68,7 +69,7 @@ describe.each([
 ])('%s', (_, requestOf) => {
   const [ELEMENTS, EDITS] = [10_000, 2500];
 
-  describe.each([0, 100_000])('with a long element of %i bytes', (longBytes) => {
+  describe.each(nightlyAfterFirst([100_000, 0]))('with a long element of %i bytes', (longBytes) => {
     test.each([
       ['set', 'srem k element:N', 'scard', -EDITS],
       ['set', 'srem k absent:N', 'scard', 0],
@@ -184,7 +185,7 @@ describe.each([
 const linesOf = (row: (typeof KEYSPACE_COMMANDS)[number]): string[][] =>
   argumentListsOf(row.name, 'k').filter((words) => fitsArity(row, words.length));
 
-test.each(['noeviction', 'volatile'] as const)(
+test.each(nightlyAfterFirst(['noeviction', 'volatile']))(
   'a full %s quota refuses only what grows',
   (mode) => {
     const rig = new Rig({ quotas: [{ database: 0, bytes: 20_000, mode }] });

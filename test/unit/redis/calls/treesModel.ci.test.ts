@@ -16,12 +16,12 @@ import { frameOf } from '../../../e2e/support/rawSocket.js';
 import { CallFixture } from '../../../support/callFixture.js';
 import { parseFrame, type RespCommand, type RespFrame } from '../../../support/respClient.js';
 import { MIB, Rig } from '../../../support/rig.js';
-import { effort, replayLine, seed } from '../../../support/seed.js';
+import { DRAWS_MAX, effort, replayLine, seed } from '../../../support/seed.js';
 import { bySet } from '../../../support/sets.js';
 import { TestKeyspace } from '../../../support/testKeyspace.js';
 
 const FILE = 'test/unit/redis/calls/treesModel.ci.test.ts';
-const ROUNDS = effort * bySet({ quick: 15, nightly: 150 });
+const ROUNDS = effort * bySet({ quick: 5, nightly: 150 });
 const GROUPS = ['hash', 'list', 'set', 'sorted-set'];
 const OTHERS = ['del', 'rename', 'copy', 'type', 'persist', 'pttl'];
 /** Each command in `ARGV` follows the number of its words. */
@@ -83,7 +83,7 @@ it.each([
   const model = new TestKeyspace(new Rig({ memoryBytes: 160 * MIB, segmentBytes: MIB, lanes: 16 }));
   model.rig.nowMs = f.timers.nowMs();
   const comparison = new Comparison(true);
-  for (let round = 0; round < ROUNDS; round++) {
+  for (let round = 0; round < (edits > ROUNDS ? 1 : DRAWS_MAX) * ROUNDS; round++) {
     for (const left = drawRound(draw); left.length > 0; ) {
       const commands = left.splice(0, draw.between(1, most));
       const sent = isScript ? [scriptOf(commands)] : commands.map(bytesOf);

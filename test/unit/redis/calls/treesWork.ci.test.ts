@@ -14,6 +14,7 @@ import { loadScriptEngine } from '../../../../src/redis/scripting/evalCommands.j
 import type { FeedReader } from '../../../../src/store/feedReader.js';
 import { fillCommand } from '../../../support/commandExamples.js';
 import { MIB, Rig } from '../../../support/rig.js';
+import { nightlyAfterFirst } from '../../../support/sets.js';
 import { TestKeyspace } from '../../../support/testKeyspace.js';
 
 const SIZES = [500, 8000];
@@ -251,25 +252,28 @@ it.each([
   expect([keyspace.run(`${read} k 0 -1`), keyspace.run('ttl k')]).toEqual([kept, 100]);
 });
 
-describe.each([1, 3])('with %i arenas', (arenas) => {
-  it.each(['without', 'with'])('costs grow only as in Redis, %s a large element', async (word) => {
-    await loadScriptEngine();
-    const meter = new Meter(arenas, word === 'with');
-    const rows = ROWS.map(({ group, name, line }) => ({ name, ...meter.growthOf(group, line) }));
-    const growing = (measure: 'work' | 'bytes') =>
-      new Set(rows.filter((row) => row[measure]).map(({ name }) => name));
-    const copying = [...documented(/.*\| copy and log the whole/), ...STORED_UNIONS];
-    expect(growing('bytes')).toEqual(new Set(copying));
-    expect(growing('work')).toEqual(new Set([...copying, ...LINEAR_IN_REDIS]));
-    for (const [group, line] of LONG_EDITS)
-      expect(meter.growthOf(group, line).bytes, line).toBe(false);
-    for (const { example } of OTHER_ROWS) {
-      const line = withCollection(example);
-      expect(line).toMatch(/ k\b/);
-      const { work, bytes } = meter.growthOf('list', line, /^([+:$*]|-.*type)/i);
-      expect([work, bytes], line).toEqual([false, false]);
-    }
-  });
+describe.each(nightlyAfterFirst([1, 3]))('with %i arenas', (arenas) => {
+  it.each(nightlyAfterFirst(['with', 'without']))(
+    'costs grow only as in Redis, %s a large element',
+    async (word) => {
+      await loadScriptEngine();
+      const meter = new Meter(arenas, word === 'with');
+      const rows = ROWS.map(({ group, name, line }) => ({ name, ...meter.growthOf(group, line) }));
+      const growing = (measure: 'work' | 'bytes') =>
+        new Set(rows.filter((row) => row[measure]).map(({ name }) => name));
+      const copying = [...documented(/.*\| copy and log the whole/), ...STORED_UNIONS];
+      expect(growing('bytes')).toEqual(new Set(copying));
+      expect(growing('work')).toEqual(new Set([...copying, ...LINEAR_IN_REDIS]));
+      for (const [group, line] of LONG_EDITS)
+        expect(meter.growthOf(group, line).bytes, line).toBe(false);
+      for (const { example } of OTHER_ROWS) {
+        const line = withCollection(example);
+        expect(line).toMatch(/ k\b/);
+        const { work, bytes } = meter.growthOf('list', line, /^([+:$*]|-.*type)/i);
+        expect([work, bytes], line).toEqual([false, false]);
+      }
+    },
+  );
 
   it('an attempt ends once the trees that it has built exceed its budget', () => {
     const rig = new Rig({ arenas, memoryBytes: arenas * 64 * MIB });

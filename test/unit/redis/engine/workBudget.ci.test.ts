@@ -15,6 +15,7 @@ import type { WasmModule } from '../../../../src/store/wasm.js';
 import { argumentListsOf, fillCommand, storeCommand } from '../../../support/commandExamples.js';
 import { encodeCommand } from '../../../support/respClient.js';
 import { MIB, Rig } from '../../../support/rig.js';
+import { nightlyAfterFirst } from '../../../support/sets.js';
 import { TestKeyspace } from '../../../support/testKeyspace.js';
 
 /** In the core's units, of which four are about a microsecond. */
@@ -57,10 +58,12 @@ beforeAll(() => {
   counting = countingCore();
 });
 
-describe.each([
-  ['trees', { memoryBytes: 64 * MIB }],
-  ['too few segments for trees', { memoryBytes: 160 * MIB, segmentBytes: MIB, lanes: 16 }],
-])('on a core that counts its steps, with %s', (_, options) => {
+describe.each(
+  nightlyAfterFirst([
+    ['trees', { memoryBytes: 64 * MIB }],
+    ['too few segments for trees', { memoryBytes: 160 * MIB, segmentBytes: MIB, lanes: 16 }],
+  ]),
+)('on a core that counts its steps, with %s', (_, options) => {
   let keyspace: TestKeyspace;
   let globals: Record<'steps' | 'charges', WebAssembly.Global>;
 

@@ -16,6 +16,7 @@ import { Sweeper } from '../../../../src/store/sweeper.js';
 import { frameOf } from '../../../e2e/support/rawSocket.js';
 import { PipelineHarness } from '../../../support/pipelineHarness.js';
 import { parseFrame, plainValue, type RespFrame } from '../../../support/respClient.js';
+import { nightlyAfterFirst } from '../../../support/sets.js';
 import { firstTopology, member } from '../../cluster/support/clusters.js';
 
 const namesOf = (count: number, length = 0): string[] =>
@@ -83,7 +84,7 @@ function createNode(arenas: number, call = async (): Promise<NodePage | undefine
   return { ...harness, state, keyList, start, run, scanAll, send };
 }
 
-describe.each([1, 3])('with %i arenas', (arenas) => {
+describe.each(nightlyAfterFirst([3, 1]))('with %i arenas', (arenas) => {
   test.each([
     [5000, 0, 'COUNT 1'],
     [5000, 0, 'COUNT 1000'],

@@ -16,6 +16,7 @@ import { principalWith } from '../../../support/accessHarness.js';
 import { pack } from '../../../support/collections.js';
 import { PipelineHarness } from '../../../support/pipelineHarness.js';
 import { replayLine, seed } from '../../../support/seed.js';
+import { nightlyAfterFirst } from '../../../support/sets.js';
 import { waitFor } from '../../../support/waitFor.js';
 import { encodeStub } from '../../../support/wire.js';
 import { countsOf, examplesOf } from './support/examples.js';
@@ -146,7 +147,7 @@ async function outcomes(setup: Setup): Promise<string[]> {
   });
 }
 
-it.each<Setup>([{ arenas: 2, database: 3, version: 3 }, { hasPeers: true }])(
+it.each(nightlyAfterFirst<Setup>([{ hasPeers: true }, { arenas: 2, database: 3, version: 3 }]))(
   'every command does to every kind of item what it does in a CALL, with %j',
   async (setup) => {
     const [direct, called] = [await outcomes(setup), await outcomes({ ...setup, isDirect: false })];

@@ -10,6 +10,7 @@ import { LaneTrap } from '../../../../src/store/lane.js';
 import { principalWith } from '../../../support/accessHarness.js';
 import { PipelineHarness } from '../../../support/pipelineHarness.js';
 import { encodeCommand } from '../../../support/respClient.js';
+import { nightlyAfterFirst } from '../../../support/sets.js';
 import { waitFor } from '../../../support/waitFor.js';
 import { countsOf, examplesOf } from './support/examples.js';
 import { connect, engineOf, newNode, type Options } from './support/localNode.js';
@@ -64,7 +65,7 @@ const checksOf = (key: string): string[] =>
     line.replace('#', key),
   );
 
-describe.each([1, 3])('with %i arenas', (arenas) => {
+describe.each(nightlyAfterFirst([3, 1]))('with %i arenas', (arenas) => {
   it('the core runs every example as the host does', async () => {
     const { core, host, compare, compareCounts } = await startBoth(arenas);
     for (const { fixtures, commands } of examplesOf((row) => `id${row}`)) {

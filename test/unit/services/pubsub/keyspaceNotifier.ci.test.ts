@@ -133,8 +133,8 @@ describe('with reports between the owners', () => {
     const run = async (ms: number): Promise<void> => {
       for (let leftMs = ms; leftMs > 0; leftMs -= 250) {
         timers.advance(Math.min(leftMs, 250));
-        // A notifier wakes in a later turn of the event loop.
-        await new Promise((resolve) => setTimeout(resolve));
+        // A notifier wakes in the poll phase, which an overdue timer alone does not wait for.
+        await new Promise((resolve) => setTimeout(() => setImmediate(resolve)));
         for (const { publishAll } of nodes) await publishAll();
       }
     };

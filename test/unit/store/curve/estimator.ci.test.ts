@@ -9,6 +9,7 @@ import type { StoreOptions } from '../../../../src/store/store.js';
 import { Disk } from '../../../model/support/disk.js';
 import { ManualTimers } from '../../../support/manualTimers.js';
 import { MIB, Rig } from '../../../support/rig.js';
+import { nightlyAfterFirst } from '../../../support/sets.js';
 import { bytesOf, FLAG, OP, type Request, STATUS } from '../../../support/wire.js';
 
 const MEMORY_BYTES = 8 * MIB;
@@ -105,10 +106,12 @@ describe('HitRatioEstimator', () => {
     expect(summary).toMatch(/^No\. .* Half the memory would do as well\.$/);
   });
 
-  it.each([
-    ['a third full', 0.3],
-    ['more than half full', 0.55],
-  ])('gives no advice to shrink a store that is %s and still filling slowly', (_, share) => {
+  it.each(
+    nightlyAfterFirst([
+      ['a third full', 0.3],
+      ['more than half full', 0.55],
+    ]),
+  )('gives no advice to shrink a store that is %s and still filling slowly', (_, share) => {
     const app = new Application();
     const keys = keysOf('key', share * CAPACITY);
     app.read(keys);
@@ -132,7 +135,7 @@ describe('HitRatioEstimator', () => {
     expect(app.estimator.curve()).toMatchObject({ state: 'collecting', sampled_reads: 900 });
   });
 
-  it.each([1, 2])('finds the curve of uniform reads, in %i arenas', (arenas) => {
+  it.each(nightlyAfterFirst([1, 2]))('finds the curve of uniform reads, in %i arenas', (arenas) => {
     const app = new Application({ arenas, memoryBytes: arenas * MEMORY_BYTES });
     const keyCount = 1.7 * arenas * CAPACITY;
     app.read(app.randomKeys(keyCount, 5 * keyCount));
