@@ -43,7 +43,7 @@ function shrink<T>(property: fc.IProperty<T>, failure: fc.RunDetails<T>): fc.Run
  * Checks a property with the seed of this run; a failure includes the replay command.
  *
  * Coverage depends on the random inputs, so the runs are repeated with new seeds until `isEnough`
- * returns true. Throws if it never does.
+ * returns true. Throws if it never does. Those seeds are steady, so that coverage is not luck.
  */
 export function checkProperty<T>(
   file: string,
@@ -53,7 +53,8 @@ export function checkProperty<T>(
 ): void {
   for (let draw = 0; draw < DRAWS_MAX; draw++) {
     const numRuns = Math.ceil(runs * effort * bySet({ quick: 0.25, nightly: 1 }));
-    const found = fc.check(property, { seed: seed + draw, numRuns, endOnFailure: true });
+    const drawSeed = draw === 0 ? seed : steadySeed + draw;
+    const found = fc.check(property, { seed: drawSeed, numRuns, endOnFailure: true });
     if (found.failed) {
       const result = shrink(property, found);
       const why = result.errorInstance instanceof Error ? result.errorInstance.message : '';
