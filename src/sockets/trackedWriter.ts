@@ -10,10 +10,8 @@ import { invariant } from '../base/invariant.js';
 import type { Timer, Timers } from '../base/timers.js';
 import { descriptorOf, writeDirectly } from './directSocket.js';
 import { TcpInfo } from './tcpInfo.js';
-import { tcpDescriptorOf, unwrittenBytes, writtenBytes } from './transferProgress.js';
+import { encryptedBytes, tcpDescriptorOf, writtenBytes } from './transferProgress.js';
 
-/** An idle TLS socket passes this much to TCP in one call. It may divide a larger write. */
-const MAX_UNDIVIDED_BYTES = 16 * 1024;
 /** No event reports that the kernel has transmitted something. */
 const POLL_MS = 1;
 
@@ -51,10 +49,9 @@ export class TrackedWriter {
     const before = isIdleTls ? writtenBytes(socket) : Number.POSITIVE_INFINITY;
     if (writeDirectly(socket, this.#descriptor, parts, this.#onPassed)) return;
     this.#buffered++;
-    // Waiting for the report would cost each small write a turn of the event loop.
-    const bytes = parts.reduce((sum, { length }) => sum + length, 0);
-    const hasLeft = writtenBytes(socket) - before >= bytes && unwrittenBytes(socket) === 0;
-    if (hasLeft && bytes <= MAX_UNDIVIDED_BYTES) this.#unreported = this.#buffered;
+    // Waiting for the report would cost each write a turn of the event loop.
+    const takenBytes = writtenBytes(socket) - before;
+    if (takenBytes > 0 && takenBytes === encryptedBytes(socket)) this.#unreported = this.#buffered;
   }
 
   /** Returns true if all writes so far are sent. Otherwise it calls back once that is so. */

@@ -33,12 +33,21 @@ export function writtenBytes(socket: Socket): number {
   return (tcpHandleOf(socket)?.bytesWritten ?? 0) - unwrittenBytes(socket);
 }
 
+/** The size of the TLS records for the current write, until the stream has reported its end. */
+export function encryptedBytes(socket: Socket): number | undefined {
+  return handleOf(socket)?.writeQueueSize;
+}
+
 /** The descriptor of the socket, or of the one beneath its TLS; -1 if there is none. */
 export function tcpDescriptorOf(socket: Socket): number {
   return tcpHandleOf(socket)?.fd ?? -1;
 }
 
+function handleOf(socket: Socket): Handle | undefined {
+  return (socket as Socket & { readonly _handle?: Handle | null })._handle ?? undefined;
+}
+
 function tcpHandleOf(socket: Socket): Handle | undefined {
-  const { _handle } = socket as Socket & { readonly _handle?: Handle | null };
-  return _handle?._parent ?? _handle ?? undefined;
+  const handle = handleOf(socket);
+  return handle?._parent ?? handle;
 }
