@@ -134,6 +134,13 @@ export class ResponseReader {
     return this.view.getBigUint64(this.#fieldsAt, true);
   }
 
+  /** Whether it carries the version with these halves, without the cost of a bigint. */
+  hasVersion(high: number, low: number): boolean {
+    if ((this.flags & RESPONSE_VERSION) === 0) return false;
+    const at = this.#fieldsAt;
+    return this.view.getUint32(at, true) === low && this.view.getUint32(at + 4, true) === high;
+  }
+
   /** Remaining TTL in milliseconds, or undefined if the response carries none. */
   ttlMs(): number | undefined {
     if ((this.flags & RESPONSE_TTL) === 0) return undefined;

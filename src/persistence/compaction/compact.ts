@@ -29,7 +29,7 @@ import { type ClearVersions, databaseOf, isInMask } from '../../base/databases.j
 import { ignore } from '../../base/ignore.js';
 import { interrupt, TaskInterrupted } from '../../base/task.js';
 import { TokenBucket } from '../../base/tokenBucket.js';
-import { u32At } from '../../protocol/bytes.js';
+import { copyView, u32At } from '../../protocol/bytes.js';
 import { collectionTypeOf } from '../../protocol/collections.js';
 import { FrameWriter } from '../../protocol/frameWriter.js';
 import {
@@ -39,10 +39,11 @@ import {
   PART_START_AT,
   readPartRequest,
 } from '../../protocol/parts.js';
-import { encodeRequest, requestFrame } from '../../protocol/request.js';
+import { requestFrame } from '../../protocol/request.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { FIRST_ERROR, STATUS } from '../../protocol/status.js';
 import {
+  FIELD_BYTES,
   FLAG_CURSOR,
   FLAG_NO_VALUE,
   FLAG_PEEK,
@@ -50,6 +51,8 @@ import {
   FLAG_WITH_META,
   MAX_U64,
   OP_GET,
+  REQUEST_HEADER_BYTES,
+  writeRequestHeader,
 } from '../../protocol/wire.js';
 import { DONE, readOutbox, type StoreLane } from '../../store/lane.js';
 import { Store } from '../../store/store.js';
@@ -60,7 +63,7 @@ import { LogFile } from '../format/logFile.js';
 import {
   encodeRecord,
   RENEWAL_MIN_BYTES,
-  type RecordCursor,
+  RecordCursor,
   recordOfResponse,
   renewalOfResponse,
 } from '../format/record.js';
@@ -174,15 +177,30 @@ function copyLiveRecords(task: CompactTask, deps: CompactDeps, output: LogFile) 
   return undefined;
 }
 
-/** A record to check, as views of its block. */
-interface Candidate {
-  readonly record: Uint8Array;
-  readonly key: Uint8Array;
-  readonly version: bigint;
-  /** The response status that the store returns if the record is live. */
-  readonly status: number | undefined;
-  /** The record's expiry if that may leave a tombstone, and otherwise 0. */
-  readonly expiryMs: number;
+/** Whether a record is copied if the store still has its version. */
+function isCopied(record: RecordCursor, expiredMs: number): boolean {
+  const isTombstone = record.kind === 'remove' && record.expiryMs > expiredMs;
+  return (record.kind === 'put' || isTombstone) && !isPart(record.encoding);
+}
+
+function mayExpire(record: RecordCursor): boolean {
+  return record.kind !== 'remove' && record.kind !== 'part' && record.expiryMs !== 0;
+}
+
+/** Adds what stands for a record to `live`, given the response to its lookup. */
+function keepIfLive(
+  bytes: Uint8Array,
+  record: RecordCursor,
+  response: ResponseReader,
+  live: Uint8Array[],
+): void {
+  const isRenewed = response.status === STATUS.OK && response.bodyEnd > response.bodyAt;
+  if (response.hasValue) live.push(encodeRecord(recordOfResponse(record.key(), response)));
+  else if (isRenewed || response.hasVersion(record.versionHigh(), record.versionLow())) {
+    live.push(bytes.subarray(record.at, record.at + record.size));
+    if (isRenewed)
+      live.push(encodeRecord(renewalOfResponse(record.key(), record.version(), response)));
+  }
 }
 
 /** Finds the live records of a block by looking up their keys in the store. */
@@ -196,6 +214,8 @@ class LivenessFilter {
   /** The keys whose parts have been replaced, by their bytes as Latin-1 strings. */
   readonly #replaced = new Set<string>();
   readonly #frame = new FrameWriter(1 << 16);
+  /** The record that the current response is about. */
+  readonly #record = new RecordCursor();
 
   constructor(task: CompactTask, deps: CompactDeps) {
     const store = Store.attach(task.store);
@@ -209,57 +229,60 @@ class LivenessFilter {
 
   /** Returns the records to write in place of the cursor's remaining ones. */
   *findLive(bytes: Uint8Array, cursor: RecordCursor): Generator<Uint8Array> {
-    const candidates: Candidate[] = [];
-    this.#frame.clear();
     const expiredMs = this.#store.removableUntilMs(this.#deps.clock.nowMs());
-    const { durableDatabases } = this.#store;
-    while (cursor.next()) {
-      const { kind, expiryMs, at, size, encoding } = cursor;
-      const isTombstone = kind === 'remove' && expiryMs > expiredMs;
-      if (kind === 'part' && u32At(cursor.value(), PART_START_AT) === 0)
-        yield* this.#replaceParts(cursor.key());
-      const isCopied = (kind === 'put' || isTombstone) && !isPart(encoding);
-      const mayExpire = expiryMs !== 0 && kind !== 'remove' && kind !== 'part';
-      if (!isCopied && !(mayExpire && expiryMs <= expiredMs)) continue;
-      const id = candidates.length;
-      const key = cursor.key();
-      const version = cursor.version();
-      const mayBeBase =
-        cursor.valueLength >= RENEWAL_MIN_BYTES || collectionTypeOf(encoding) !== undefined;
-      const flags = isCopied && mayBeBase ? BASE_FLAGS : LOOKUP_FLAGS;
-      encodeRequest(this.#frame, { id, opcode: OP_GET, flags, cursor: version, key });
-      const status = isTombstone ? STATUS.NOT_FOUND : STATUS.OK;
-      candidates.push({
-        record: bytes.subarray(at, at + size),
-        key,
-        version,
-        status: isCopied ? status : undefined,
-        expiryMs: mayExpire && !isInMask(durableDatabases, databaseOf(key)) ? expiryMs : 0,
-      });
-    }
-    if (candidates.length > 0) yield* this.#lookUp(candidates);
-  }
-
-  *#lookUp(candidates: readonly Candidate[]): Generator<Uint8Array> {
+    for (const key of this.#encodeLookups(cursor, expiredMs)) yield* this.#replaceParts(key);
+    if (this.#frame.at === 0) return;
     const live: Uint8Array[] = [];
     const oversized: Uint8Array[] = [];
+    const record = this.#record;
     this.#execute(this.#frame.frame(), (response) => {
-      const { key, status, version, record, expiryMs } = candidates[response.id] as Candidate;
-      // The tombstone of an expiry is one version below its write.
-      const tombstone = response.status === STATUS.NOT_FOUND ? response.version() : undefined;
-      if (expiryMs !== 0 && tombstone === version - 1n) {
-        const fields = { key, version: tombstone, expiryMs: expiryMs + this.#graceMs };
-        live.push(encodeRecord({ ...REMOVE, ...fields }));
-      }
-      if (response.status === STATUS.TOO_LARGE) oversized.push(key);
-      if (response.status !== status) return;
-      if (response.hasValue) live.push(encodeRecord(recordOfResponse(key, response)));
-      else if (response.status === STATUS.OK && response.bodyEnd > response.bodyAt)
-        live.push(record, encodeRecord(renewalOfResponse(key, version, response)));
-      else if (response.version() === version) live.push(record);
+      record.reset(bytes, response.id, bytes.length);
+      record.next();
+      if (response.status === STATUS.TOO_LARGE) oversized.push(record.key());
+      else if (response.status === STATUS.NOT_FOUND) this.#keepExpiry(response, live);
+      const liveStatus = record.kind === 'put' ? STATUS.OK : STATUS.NOT_FOUND;
+      if (response.status === liveStatus && isCopied(record, expiredMs))
+        keepIfLive(bytes, record, response, live);
     });
     yield* live;
     for (const key of oversized) yield* this.#partsOf(key);
+  }
+
+  /**
+   * Fills the frame with a request for each record that may leave something, with the record's
+   * offset as its id. Returns the keys of the first parts of collections.
+   */
+  #encodeLookups(cursor: RecordCursor, expiredMs: number): Uint8Array[] {
+    const frame = this.#frame;
+    const keys: Uint8Array[] = [];
+    frame.clear();
+    while (cursor.next()) {
+      const { kind, at, keyAt, keyLength } = cursor;
+      if (kind === 'part' && u32At(cursor.value(), PART_START_AT) === 0) keys.push(cursor.key());
+      const mayBeLive = isCopied(cursor, expiredMs);
+      if (!mayBeLive && !(mayExpire(cursor) && cursor.expiryMs <= expiredMs)) continue;
+      const mayBeBase =
+        mayBeLive &&
+        (cursor.valueLength >= RENEWAL_MIN_BYTES ||
+          collectionTypeOf(cursor.encoding) !== undefined);
+      const size = REQUEST_HEADER_BYTES + (mayBeBase ? FIELD_BYTES : 0) + keyLength;
+      const to = frame.extend(size);
+      const flags = mayBeBase ? BASE_FLAGS : LOOKUP_FLAGS;
+      writeRequestHeader(frame.view, to, size, at, OP_GET, flags, keyLength);
+      if (mayBeBase) frame.view.setBigUint64(to + REQUEST_HEADER_BYTES, cursor.version(), true);
+      copyView(frame.view, to + size - keyLength, cursor.view, keyAt, keyAt + keyLength);
+    }
+    return keys;
+  }
+
+  /** The tombstone of an expiry is one version below its write. */
+  #keepExpiry(response: ResponseReader, live: Uint8Array[]): void {
+    const record = this.#record;
+    const version = mayExpire(record) ? response.version() : undefined;
+    if (version === undefined || version !== record.version() - 1n) return;
+    const key = record.key();
+    if (isInMask(this.#store.durableDatabases, databaseOf(key))) return;
+    live.push(encodeRecord({ ...REMOVE, key, version, expiryMs: record.expiryMs + this.#graceMs }));
   }
 
   /** Waits for a series that is still arriving, because its first parts are about to be dropped. */

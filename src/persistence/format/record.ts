@@ -12,6 +12,7 @@
  *                      20 new digest u32 | 24 operations
  *   of a renewal       0 ticket u64 | 8 base version u64 | 16 digest u32
  */
+import { viewOf } from '../../protocol/bytes.js';
 import { isEarlyPart } from '../../protocol/parts.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { RENEWAL_BYTES } from '../../protocol/wire.js';
@@ -143,9 +144,7 @@ export class RecordCursor {
 
   /** Restarts on the records in `bytes[from, end)`. */
   reset(bytes: Uint8Array, from: number, end: number): void {
-    if (bytes.buffer !== this.#bytes.buffer || bytes.byteOffset !== this.#bytes.byteOffset) {
-      this.#view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
-    }
+    if (bytes !== this.#bytes) this.#view = viewOf(bytes);
     this.#bytes = bytes;
     this.#next = from;
     this.#end = end;
@@ -184,6 +183,11 @@ export class RecordCursor {
   #fail(problem: string): false {
     this.problem = problem;
     return false;
+  }
+
+  /** A view of the bytes that the offsets refer to. */
+  get view(): DataView {
+    return this.#view;
   }
 
   version(): bigint {
