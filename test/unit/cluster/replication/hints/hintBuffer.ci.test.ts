@@ -71,7 +71,7 @@ describe('HintBuffer', () => {
     expect(hints.needsRepair('a')).toBe(false);
   });
 
-  test('stays fast when full of small hints', { timeout: 15_000 }, () => {
+  test('keeps the newest of very many small hints', () => {
     const hints = new HintBuffer({ bytes: 100_000, ageMs: 1000 });
     const record = new Uint8Array(1);
     for (let n = 0; n < 300_000; n++) hints.add('a', { key: `k${n}`, version: 1n, record }, 0);
