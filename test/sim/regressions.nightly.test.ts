@@ -10,6 +10,7 @@ it.each([
   ['a moment in a minority does not let a dead master resume', 'handover', 7],
   ['a member that steps down is demoted after a dead one', 'queue', 239],
   ['a pending demotion does not depose a master that has returned', 'queue', 85],
+  ['a peer that has not changed is no cause for doubt while another connects', 'replaced', 119],
 ])('%s: %s, seed %i', async (_, name, seed) => {
   expect(problemsOf(await getScenario(name)(seed))).toEqual([]);
 });

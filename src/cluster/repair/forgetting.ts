@@ -58,6 +58,8 @@ interface Gap {
 
 /** Hints that take longer to arrive count as lost. */
 const HINT_WAIT = { polls: 100, intervalMs: 100 };
+/** The present would not do, because the gap of a member that does not answer ends even later. */
+const AFTER_ALL_GAPS_MS = Number.MAX_SAFE_INTEGER;
 
 export class Forgetting {
   readonly #deps: ForgettingDeps;
@@ -98,10 +100,11 @@ export class Forgetting {
     const fromMs = isEmpty ? Math.max(sinceMs, this.#startMs) : sinceMs;
     // Nor does it if this node has evicted nothing that the peer can have missed.
     const isQuiet = Math.max(quietSinceMs(), lostUntilMs) < sinceMs;
+    const knownFromMs = isQuiet ? AFTER_ALL_GAPS_MS : fromMs;
     const { scans, loggedUntilMs } = doubts.record;
     const inDoubt = scans.length > 0 || loggedUntilMs > sinceMs ? [view.self] : [];
     return {
-      evictedFromMs: store.highestEvictedVersion === 0n ? undefined : isQuiet ? nowMs : fromMs,
+      evictedFromMs: store.highestEvictedVersion === 0n ? undefined : knownFromMs,
       lostUntilMs,
       lostFor: [...new Set([...unreported, ...inDoubt, ...lostWrites.peersSince(sinceMs)])],
       hasHints: hints.countFor(peer) > 0,
