@@ -5,6 +5,8 @@
  * (`forgetting.ts`).
  *
  * The gaps are saved in `cluster.gaps.NAME`. A crash loses the queues, and so every open gap.
+ * The file holds the state of the deliveries, and most gaps close without any doubt. The previous
+ * release needs it after a rollback.
  */
 import { messageOf } from '../../base/errors.js';
 import { versionTimeMs } from '../../base/versionTime.js';

@@ -1,3 +1,7 @@
+/**
+ * The file of `LastContact`. It holds no doubt: a healthy node renews it all the time, and only its
+ * age after a start can be the cause of one.
+ */
 import type { Device } from '../../../persistence/disk/device.js';
 import { readLine, writeLine } from '../../../persistence/disk/lineFile.js';
 import type { LastContactStore } from './staleReplicaCheck.js';
