@@ -167,6 +167,8 @@ export const H_LOCAL_CLEAR_VERSION: u32 = 328;
 export const H_OBSERVED_VERSION: u32 = 336;
 /** Written by the host, a flag: see `versionOfTouch`. */
 export const H_HAS_REMOTES: u32 = 344;
+/** Two masks of databases, a u16 each, which change atomically: see `incompleteDatabases.ts`. */
+export const H_UNSAVED_EVICTIONS: u32 = 348;
 /** Written by the host, a u64: see `mayBeLate`. */
 export const H_UNDELIVERED_UNTIL: u32 = 360;
 /** Each value is handed out once, by CAS. */
@@ -182,6 +184,10 @@ export const H_SHRINK_CHAINS: u32 = 408;
 export const H_CLEAR_COUNT: u32 = 412;
 /** Counts the pages that list one database, as those of clients do, by an atomic add. */
 export const H_CLIENT_SCANS: u32 = 416;
+/** `unlistedKeys.ts`: a count by an atomic add, and words that lanes set and the host takes. */
+export const H_LOGGED_SCANS: u32 = 420;
+export const H_SCANNED_PREFIXES: u32 = 424;
+export const SCANNED_PREFIXES: u32 = 6;
 /** Each value is handed out once, by an atomic add. */
 export const H_SEGMENT_SEQUENCE: u32 = 448;
 /**

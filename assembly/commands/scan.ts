@@ -25,8 +25,8 @@ import { copyVectors, sameBytes } from "../base/bytes";
 import { COUNTER_SCAN_ERROR, COUNTER_SCAN_OK, count } from "../base/counters";
 import { databaseOf } from "../base/database";
 import {
-  BUCKET_BYTES, H_CLIENT_SCANS, LINE_BYTES, POSITIONS, chainOf, firstPositionOf, segmentBytes,
-  tableAt, tableBuckets,
+  BUCKET_BYTES, LINE_BYTES, POSITIONS, chainOf, firstPositionOf, segmentBytes, tableAt,
+  tableBuckets,
 } from "../base/layout";
 import {
   FIELD_BYTES, FLAG_CURSOR, FLAG_LIMIT, FLAG_PEEK, FLAG_WITH_EXPIRY, FLAG_WITH_LEASES,
@@ -45,7 +45,7 @@ import {
 import {
   isAlive, isLease, isVisibleToPeers, itemFootprint, replicatedVersion, valueLength,
 } from "../memory/itemStatus";
-import { NODE_CHARGE_FACTOR, isDurable } from "../memory/quota";
+import { NODE_CHARGE_FACTOR } from "../memory/quota";
 import { isStub, stubLength } from "../memory/stub";
 import { isDraft, isTree } from "../memory/treeNode";
 import { readClearVersion, setClock } from "../memory/version";
@@ -58,7 +58,8 @@ import { rankOf } from "../policy/usage";
 import {
   field, flags, has, keyAt, keyLength, valueAt, valueLength as selectionBytes,
 } from "./request";
-import { DONE, finishWith, respond, scratchAt } from "./response";
+import { DEFERRED, DONE, finishWith, respond, scratchAt } from "./response";
+import { logScan, mustLogScan, noteScannedPrefix } from "./unlistedKeys";
 import {
   appendWalked, beginWalk, changedSince, endPosition, endWalkPage, examined, isWalked, readsValues,
   walkedBytes,
@@ -145,6 +146,7 @@ export function scan(): u32 {
     bodyBytes = WALK_HEADER_BYTES + endWalkPage(bodyAt + WALK_HEADER_BYTES, walked);
   }
   chargeBudget(workDone() * BUCKET_COST);
+  if (needsRecord() && !logScan(prefixAt, prefixBytes)) return DEFERRED;
   const fieldsAt = respond(STATUS_OK, RESPONSE_CURSOR, 0, bodyBytes);
   assert(fieldsAt + FIELD_BYTES <= bodyAt);
   store<u64>(fieldsAt, position % POSITIONS);
@@ -153,12 +155,14 @@ export function scan(): u32 {
   return DONE;
 }
 
-/** The host must keep the evicted keys that a client's page has passed over from coming back. */
+/** Whether the page ends a client's scan that the data log must know of. */
+function needsRecord(): bool {
+  return isOneDatabase && position == POSITIONS && mustLogScan(database);
+}
+
 function countPage(): void {
   count(COUNTER_SCAN_OK);
-  if (!isOneDatabase || isDurable(database)) return;
-  atomic.add<u32>(H_CLIENT_SCANS, 1);
-  atomic.notify(H_CLIENT_SCANS, 1);
+  if (isOneDatabase) noteScannedPrefix(database, prefixAt, prefixBytes);
 }
 
 /** How full a walk's page is: its largest share of any limit. */
@@ -171,7 +175,7 @@ function fill(itemsMax: u32): f32 {
  * A plain SCAN as a function call, for Redis, whose `wanted` is a hint: the page ends with a chain,
  * so it needs no bisection. Bit n of `typeMask` selects the kinds from 16 n on. Writes
  * `| next cursor u32 | bytes u32 | work in chains u32 | body |` behind the prefix. False if the
- * gate is closed.
+ * gate is closed, or if the page needs a record, which only a request can write.
  */
 export function listKeys(
   at: u32, length: u32, typeMask: u32, cursor: u32, wanted: u32, now: f64,
@@ -186,7 +190,9 @@ export function listKeys(
   unpin();
   store<u32>(at + length, u32(position));
   store<u32>(at + length, bodyBytes, 4);
-  return isOpen;
+  if (!isOpen || needsRecord()) return false;
+  countPage();
+  return true;
 }
 
 /** Returns the work, counted in chains. */
@@ -195,7 +201,6 @@ function listChains(wanted: u32): u32 {
   while (seekChain() && listedKeys < wanted && chains < LIST_CHAINS_MAX) {
     if (!visitChain()) break;
   }
-  countPage();
   return workDone();
 }
 

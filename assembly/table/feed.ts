@@ -46,6 +46,7 @@ import {
   L_EDITED, L_FEED_FILLER, L_FEED_HEAD, L_FEED_PEERS_TAIL, L_FEED_PREPARED, L_FEED_TAIL,
   RECORD_HEADER_BYTES, feedAt_, feedBytes_, feedRing, feedWindowBytes, laneAt, laneBlock,
 } from "../base/layout";
+import { PERMISSION_PEER } from "../base/permissions";
 import {
   ENCODING_PART, STATUS_BUSY, STATUS_NO_SPACE, STATUS_OK, TYPE_SIBLINGS,
 } from "../base/wire";
@@ -74,6 +75,8 @@ export const RECORD_REMOVE: u32 = 2;
 export const RECORD_CLEAR: u32 = 3;
 /** Cleanup dropped a key that this node no longer owns. Kind 4 occurs only in files. */
 export const RECORD_PURGE: u32 = 5;
+/** The encoding of a purge whose key is the prefix of a scan. */
+const PURGE_OF_PREFIX: u32 = 1;
 export const RECORD_EDIT: u32 = 7;
 /** A part of a collection. The last one, which changes the key, is a put. */
 export const RECORD_PART: u32 = 8;
@@ -352,6 +355,22 @@ export function prepareRemoval(
   if (at == 0) return false;
   writeRecordHeader(at, kind, 0, keyLength, version, 0, 0);
   memory.copy(at + RECORD_HEADER_BYTES, keyAt, keyLength);
+  store<u32>(at, bytes);
+  return true;
+}
+
+/**
+ * Writes the record of `unlistedKeys.ts`; false if the ring is full. It counts as a local write,
+ * which is logged before the response, but its origin keeps it from being replicated.
+ */
+export function preparePrefixPurge(prefixAt: u32, prefixBytes: u32, version: u64): bool {
+  if (!isFeedEnabled) return true;
+  const bytes = recordBytes(prefixBytes, 0);
+  const at = reserveRecord(bytes, false);
+  if (at == 0) return false;
+  writeRecordHeader(at, RECORD_PURGE, PURGE_OF_PREFIX, prefixBytes, version, 0, 0);
+  store<u16>(at, PERMISSION_PEER, RECORD_ORIGIN);
+  memory.copy(at + RECORD_HEADER_BYTES, prefixAt, prefixBytes);
   store<u32>(at, bytes);
   return true;
 }

@@ -3,7 +3,9 @@
  * every thread and every lane sees a change. One thread at a time may make changes.
  */
 import {
+  ALL_DATABASES,
   DATABASE_NUMBERS,
+  DATABASES,
   databasesIn,
   maskOfModes,
   QUOTA_MODES,
@@ -160,6 +162,16 @@ export class ArenaQuotas {
   /** Records that the log or a peer may have values of these databases that the arena lacks. */
   markIncomplete(databases: number): void {
     Atomics.or(this.#words, this.#indexOf('H_INCOMPLETE_DATABASES'), databases);
+    Atomics.or(this.#words, this.#indexOf('H_UNSAVED_EVICTIONS'), databases);
+  }
+
+  /** Call it before the resident set is listed, and the result once the set has been saved. */
+  beginSave(): () => void {
+    const index = this.#indexOf('H_UNSAVED_EVICTIONS');
+    const databases = Atomics.load(this.#words, index) & ALL_DATABASES;
+    Atomics.or(this.#words, index, databases << DATABASES);
+    Atomics.and(this.#words, index, ~databases);
+    return () => void Atomics.and(this.#words, index, ALL_DATABASES);
   }
 
   /** The mask of the databases that are marked so, also by an eviction. */

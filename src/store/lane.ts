@@ -342,7 +342,7 @@ export class Lane implements StoreLane {
   /**
    * About `wanted` keys with the stored `prefix`, as in the body of a SCAN, the next cursor, and
    * the work in chains: see `assembly/commands/scan.ts`. It uses the free part of the inbox;
-   * undefined if that is too small, or the gate is closed. Throws `LaneTrap`.
+   * undefined if that is too small, or the page needs a SCAN request. Throws `LaneTrap`.
    */
   listKeys(prefix: Uint8Array, typeMask: number, cursor: number, wanted: number, nowMs: number) {
     const at = this.#inboxEnd;

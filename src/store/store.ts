@@ -313,12 +313,22 @@ export class Store {
     this.restoreVersions(0n, [], highest, byDatabase);
   }
 
-  /** Changes with each page of a client's scan. */
-  get clientScans(): number {
-    return sumOf(this.arenas, (arena) => Atomics.load(arena.headerWord('H_CLIENT_SCANS'), 0));
+  /** Changes with each scan that ends while the saved resident set may have evicted keys. */
+  get loggedScans(): number {
+    return sumOf(this.arenas, (arena) => Atomics.load(arena.headerWord('H_LOGGED_SCANS'), 0));
   }
 
-  /** The core notifies these as `clientScans` grows. */
+  /** The prefixes (`scannedPrefix.ts`) of the pages of clients' scans since the last call. */
+  takeScannedPrefixes(): number[] {
+    const at = this.constant('H_SCANNED_PREFIXES');
+    const count = this.constant('SCANNED_PREFIXES');
+    return this.arenas.flatMap(({ handle }) => {
+      const words = new Uint32Array(handle.memory.buffer, at, count);
+      return Array.from(words, (_, n) => Atomics.exchange(words, n, 0)).filter((it) => it !== 0);
+    });
+  }
+
+  /** The core notifies these after each page of a client's scan. */
   get scanSignals(): Futex[] {
     return this.arenas.map(
       (it) => new Futex(new Int32Array(it.handle.memory.buffer), it.constant('H_CLIENT_SCANS') / 4),

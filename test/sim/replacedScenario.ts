@@ -199,13 +199,15 @@ export class SimulatedDeployment implements UnequalDeployment {
     return (await this.#send(via, protocol, { id: 1, opcode: OP_CLEAR })).status;
   }
 
-  scan(id: string): Promise<Outcome> {
+  /** By default, the first page of a scan of all keys. A scan of a prefix gets to its end. */
+  scan(id: string, prefix?: string): Promise<Outcome> {
     return this.#send(id, PLAIN, {
       id: 1,
       opcode: OP_SCAN,
       flags: FLAG_CURSOR | FLAG_LIMIT,
       cursor: 0n,
-      limit: 10,
+      limit: prefix === undefined ? 10 : 1_000,
+      ...(prefix !== undefined && { key: Buffer.from(prefix) }),
     });
   }
 

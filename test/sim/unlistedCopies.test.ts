@@ -12,7 +12,7 @@ const PAGES = Array.from({ length: 110 }, (_, n) => `page${n}`);
 afterEach(freeWorlds);
 
 /** The first node is small. It has evicted some of its keys, and has just been scanned. */
-async function scanFullMaster() {
+async function scanFullMaster(prefix = '') {
   const deployment = new SimulatedDeployment(1, { ...SHAPE, small: { region: 0, nodes: 1 } });
   const [master = '', via = ''] = deployment.regions.flat();
   const run = async <T>(change: Promise<T>): Promise<T> => {
@@ -41,10 +41,12 @@ async function scanFullMaster() {
   await deployment.sleep(1_000);
   const listed = PAGES.filter((key) => deployment.isOnMaster(via, key));
   expect(listed.length).toBeLessThan(PAGES.length);
-  await run(deployment.scan(master));
+  await run(deployment.scan(master, prefix));
   // A simulated node tells its peers of the scan at its next tick.
   await deployment.sleep(600);
-  const others = listed.filter((key) => deployment.masterOf(via, key) !== master);
+  const isInDoubt = (key: string): boolean =>
+    key.startsWith(prefix) && deployment.masterOf(via, key) === master;
+  const others = PAGES.filter((key) => !isInDoubt(key));
   return { deployment, master, run, served, stabilize, listed, others };
 }
 
@@ -54,8 +56,9 @@ it('an orderly stop of the master drops the unlisted copies, and no others', asy
   expect(await served()).toEqual(listed);
 });
 
-it('a crash of the master drops the copies of its share, and no others', async () => {
-  const { deployment, master, run, served, others } = await scanFullMaster();
+it('a crash of the master drops the copies that it was asked for, and no others', async () => {
+  const { deployment, master, run, served, others } = await scanFullMaster('page1');
+  expect(others.length).toBeLessThan(PAGES.length);
   await run(deployment.inject('kill', [master]));
   await deployment.sleep(deployment.failoverMs);
   expect(await served()).toEqual(others);

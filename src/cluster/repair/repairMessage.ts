@@ -36,6 +36,8 @@ export const scanDoubtCodec = field.struct({
   run: field.hex64,
   topologyVersion: field.count,
   untilMs: field.count,
+  /** See `scannedPrefix.ts`. */
+  prefixes: field.list(field.u16, field.u32),
   unsharded: field.u16,
   ranges: field.list(field.u16, field.block(0xffff)),
   mask: field.optional(field.block(SLOTS / 8)),

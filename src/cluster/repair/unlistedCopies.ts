@@ -3,8 +3,10 @@
  * what a scan lists, and a scan takes each key from its first owner. Each owner evicts on its own,
  * so the others may still have such a key, and would serve it after a failover.
  *
- *   a master that has evicted keys is scanned ─▶ its peers save a doubt about its share
- *   ─▶ each drops the copies that the master lacks, or all of them if the master has failed
+ *   a master that has evicted keys is scanned ─▶ its peers save a doubt about those of its keys
+ *   that have the scan's database and prefix ─▶ each drops the copies that the master lacks
+ *
+ * Only the master knows which keys it has evicted. If it has failed, all copies in doubt go.
  *
  * A doubt is *overdue* once the topology has changed, or its witness has gone. The node then takes
  * over no keys, and is no source of a repair, until the walk has ended. For a peer that it cannot
@@ -14,13 +16,14 @@
  */
 import { isDeepStrictEqual } from 'node:util';
 import type { Futex } from '../../base/futex.js';
+import { ANY_PREFIX, matcherOf, mergePrefixes } from '../../base/scannedPrefix.js';
 import { all, attempt, interrupt, pause, runTask, type Task } from '../../base/task.js';
 import { versionTimeMs } from '../../base/versionTime.js';
 import type { Store } from '../../store/store.js';
 import type { HintBuffer } from '../replication/hints/hintBuffer.js';
 import type { LostWrites } from '../replication/lostWrites.js';
 import type { NodeContext } from '../replication/nodeContext.js';
-import { selectEvicted } from './batches.js';
+import { keyOf, selectEvicted } from './batches.js';
 import type { Doubts } from './doubt.js';
 import { selectAll, selectByOwners } from './keySelection.js';
 import type { RepairClient } from './repairClient.js';
@@ -28,7 +31,7 @@ import type { DoubtNotice, ScanDoubt } from './repairMessage.js';
 
 export interface UnlistedCopiesDeps
   extends Pick<NodeContext, 'view' | 'progress' | 'clock' | 'timers'> {
-  readonly store: Pick<Store, 'clientScans' | 'hasEvictedEarly' | 'highestVersion'>;
+  readonly store: Pick<Store, 'takeScannedPrefixes' | 'hasEvictedEarly' | 'highestVersion'>;
   readonly client: Pick<RepairClient, 'isConnected' | 'storeOf' | 'request' | 'topology'>;
   readonly doubts: Doubts;
   readonly hints: Pick<HintBuffer, 'markNeedsRepair'>;
@@ -39,6 +42,8 @@ export interface UnlistedCopiesDeps
 
 /** One doubt stands for the scans of this time, and its walk waits for them. */
 const SCAN_MS = 1_000;
+/** With more prefixes in that time, or in one saved doubt, all keys are in doubt. */
+const PREFIXES_MAX = { announced: 32, saved: 1024 };
 /** While scans go on, the pause between two rounds of walks is this many times their duration. */
 const PAUSE_FACTOR = 20;
 /** For this long after a start, a witness without a link may yet get one. */
@@ -50,15 +55,15 @@ export class UnlistedCopies {
   lastScanMs = 0;
   readonly #deps: UnlistedCopiesDeps;
   readonly #startMs: number;
-  #scans: number;
-  #announced = { untilMs: 0, topologyVersion: 0 };
+  #announced = { untilMs: 0, topologyVersion: 0, prefixes: [] as readonly number[] };
   /** The peers in whose place this node lists keys. One may return between a scan and its tick. */
   #lastReplaced: readonly string[] = [];
   /** By peer, the run and the `wroteUntilMs` that it has been told. */
   readonly #told = new Map<string, string>();
   /** The monotonic time of the next round of walks. */
   #dueMs = 0;
-  #isWalking = false;
+  /** The doubts whose walks are running. */
+  #walked: readonly ScanDoubt[] = [];
   /** Set while this node or a witness waits for the walks in order to stop. */
   #isUrgent = false;
   #isStopped = false;
@@ -66,7 +71,8 @@ export class UnlistedCopies {
   constructor(deps: UnlistedCopiesDeps) {
     this.#deps = deps;
     this.#startMs = deps.clock.monotonicMs();
-    this.#scans = deps.store.clientScans;
+    // Before this node had peers, no scan can have missed a copy.
+    deps.store.takeScannedPrefixes();
     for (const signal of deps.scanSignals ?? []) this.#watch(signal);
   }
 
@@ -103,15 +109,15 @@ export class UnlistedCopies {
     const { view, clock, doubts } = this.#deps;
     this.#announceScans();
     this.#announceWrites();
-    if (this.#isWalking || doubts.record.scans.length === 0) return;
+    if (this.#walked.length > 0 || doubts.record.scans.length === 0) return;
     // A migration may yet bring unlisted copies from another owner.
     const isDue = nowMs >= this.#dueMs && view.topology?.previous === undefined;
     if (!isDue && !this.#isUrgent && !this.isOverdue) return;
-    this.#isWalking = true;
+    this.#walked = doubts.record.scans;
     this.#isUrgent = false;
-    runTask(all(doubts.record.scans.map((it) => attempt(this.#resolve(it)))), () => {
+    runTask(all(this.#walked.map((it) => attempt(this.#resolve(it)))), () => {
       const endMs = clock.monotonicMs();
-      this.#isWalking = false;
+      this.#walked = [];
       this.#dueMs = endMs + Math.max(SCAN_MS, PAUSE_FACTOR * (endMs - nowMs));
     });
   }
@@ -122,16 +128,19 @@ export class UnlistedCopies {
     const isListing = (id: string): boolean =>
       client.isConnected(id) && view.isAlive(id) && view.isInSync(id);
     this.#lastReplaced = view.peerIds.filter((id) => !isListing(id));
-    const { clientScans } = store;
-    if (clientScans === this.#scans) return;
-    this.#scans = clientScans;
+    const scanned = store.takeScannedPrefixes();
+    if (scanned.length === 0) return;
     const nowMs = Math.ceil(Math.max(clock.nowMs(), versionTimeMs(store.highestVersion)));
     const { topologyVersion } = client.topology;
     const last = this.#announced;
-    if (nowMs < last.untilMs && topologyVersion === last.topologyVersion) return;
+    const isCurrent = nowMs < last.untilMs && topologyVersion === last.topologyVersion;
+    const known = isCurrent ? last.prefixes : [];
+    if (known.includes(ANY_PREFIX) || scanned.every((it) => known.includes(it))) return;
     if (!store.hasEvictedEarly(clock.nowMs())) return;
     this.lastScanMs = nowMs;
-    this.#announced = { untilMs: nowMs + SCAN_MS, topologyVersion };
+    const prefixes = mergePrefixes([...known, ...scanned], PREFIXES_MAX.announced);
+    const untilMs = isCurrent ? last.untilMs : nowMs + SCAN_MS;
+    this.#announced = { untilMs, topologyVersion, prefixes };
     const replaced = [...earlier, ...this.#lastReplaced];
     const { mask } = selectByOwners(
       view,
@@ -179,9 +188,19 @@ export class UnlistedCopies {
       const { scans } = doubts.record;
       if (scans.length === 0) this.#dueMs = Math.max(this.#dueMs, clock.monotonicMs() + SCAN_MS);
       this.lastScanMs = clock.nowMs();
-      const isCovered = (it: ScanDoubt): boolean =>
-        it.untilMs <= scan.untilMs && isDeepStrictEqual({ ...it, untilMs: scan.untilMs }, scan);
-      doubts.update({ scans: [...scans.filter((it) => !isCovered(it)), scan] });
+      const { untilMs, prefixes } = scan;
+      // A doubt that is being walked stays apart, so that its prefixes end with that walk.
+      const alike = scans.filter(
+        (it) => !this.#walked.includes(it) && isDeepStrictEqual({ ...it, untilMs, prefixes }, scan),
+      );
+      const parts = [...alike, scan];
+      const words = parts.flatMap((it) => it.prefixes);
+      const merged = {
+        ...scan,
+        untilMs: Math.max(...parts.map((it) => it.untilMs)),
+        prefixes: mergePrefixes(words, PREFIXES_MAX.saved),
+      };
+      doubts.update({ scans: [...scans.filter((it) => !alike.includes(it)), merged] });
     }
     const hasDoubts = doubts.record.scans.some(({ witness }) => witness === from);
     this.#isUrgent ||= isUrgent && hasDoubts;
@@ -194,7 +213,11 @@ export class UnlistedCopies {
     const { witness: peer, untilMs, mask, ranges, unsharded } = scan;
     if (clock.monotonicMs() < this.#startMs + CONNECT_MS && !client.isConnected(peer)) interrupt();
     const selection = { ...selectAll(view), ranges, unsharded, ...(mask && { mask }) };
-    const findUnconfirmed = (offers: Uint8Array[]) => this.#findUnconfirmed(scan, offers);
+    const isScanned = matcherOf(scan.prefixes);
+    const findUnconfirmed = (offers: Uint8Array[]) => {
+      const scanned = offers.filter((it) => isScanned(keyOf(it)));
+      return this.#findUnconfirmed(scan, scanned);
+    };
     yield* doubts.resolve({ cause: 'scan', peer, selection, untilMs, findUnconfirmed });
     doubts.update({ scans: doubts.record.scans.filter((it) => it !== scan) });
   }

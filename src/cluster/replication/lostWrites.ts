@@ -4,9 +4,9 @@
  * whether it can have missed a write that the other owners have evicted since (`forgetting.ts`).
  *
  * An orderly stop turns all queues into hints, and saves the times in `cluster.undelivered`. A
- * start removes that file, so that its absence stands for a crash. The file holds no doubt, only the
- * outcome of this node's deliveries: each peer decides by its own state whether its copies are in
- * doubt. The previous release needs the file after a rollback.
+ * start removes that file, so that its absence stands for a crash. The file holds no doubt, only
+ * the outcome of this node's deliveries: each peer decides by its own state whether its copies are
+ * in doubt. The previous release needs the file after a rollback.
  */
 import type { Clock } from '../../base/clock.js';
 import { versionTimeMs } from '../../base/versionTime.js';

@@ -25,7 +25,6 @@ import type { Logger } from '../../base/logger.js';
 import type { Runtime } from '../../base/runtime.js';
 import type { Timer } from '../../base/timers.js';
 import { shutdownSaveMs } from '../../config/shutdownTimes.js';
-import type { ArenaStats } from '../../store/stats.js';
 import type { Store } from '../../store/store.js';
 import { closing, type Device, isResourceExhausted } from '../disk/device.js';
 import { logPath } from '../disk/fileNames.js';
@@ -124,9 +123,6 @@ interface Batch {
   readonly maxVersion: bigint;
 }
 
-const evictionsOf = ({ evicted, tier }: ArenaStats): number =>
-  evicted.policy + evicted.chain + evicted.forced + tier.dropped;
-
 export class Compactor {
   readonly #deps: CompactorDeps;
   readonly #stop = new Int32Array(new SharedArrayBuffer(4));
@@ -147,8 +143,8 @@ export class Compactor {
   #droppedVersion = 0n;
   /** The time, and the counts of logged bytes and of hits, when the resident set was last saved. */
   #saved: { readonly atMs: number; readonly bytes: number; readonly hits: number };
-  /** The time and the counts of scans and of evictions at the start of the last complete save. */
-  #covered = { atMs: Number.NEGATIVE_INFINITY, scans: 0, evictions: -1 };
+  /** The time and the count of logged scans at the start of the last complete save. */
+  #covered = { atMs: Number.NEGATIVE_INFINITY, scans: 0 };
   /** From this time on, a scan makes the node save the set. */
   #scanDueMs = 0;
   #isSaveAwaited = false;
@@ -224,10 +220,9 @@ export class Compactor {
 
   #isSaveDue(): boolean {
     const { store, walState, clock } = this.#deps;
-    const stats = store.stats();
-    const { items, hits } = stats;
+    const { items, hits } = store.stats();
     if (this.#isSaveAwaited) return true;
-    if (this.#hasScanMissedKeys(stats) && clock.monotonicMs() >= this.#scanDueMs) return true;
+    if (this.#hasScanMissedKeys() && clock.monotonicMs() >= this.#scanDueMs) return true;
     const written = walState.counter('bytes') - this.#saved.bytes;
     const { memoryShare, sizes } = SAVE_AFTER;
     if (written > Math.max(memoryShare * store.storeBytes, sizes * items * SLOT_BYTES)) return true;
@@ -235,19 +230,16 @@ export class Compactor {
     return isOld && (written > 0 || hits > this.#saved.hits);
   }
 
-  /** Whether a scan may have missed evicted keys that a start would load. */
-  #hasScanMissedKeys(stats: ArenaStats): boolean {
+  /** Whether a start could not tell the keys that a scan has listed from evicted ones. */
+  #hasScanMissedKeys(): boolean {
     const { store } = this.#deps;
-    const { scans, evictions } = this.#covered;
-    const hasBoth = store.clientScans !== scans && evictionsOf(stats) !== evictions;
-    return hasBoth && evictingOf(store) !== 0;
+    return store.loggedScans !== this.#covered.scans && evictingOf(store) !== 0;
   }
 
   /** Resolves to true once no start would load a key that the scans so far have missed. */
   async syncEvictions(): Promise<boolean> {
-    const { store, clock } = this.#deps;
-    if (!this.#hasScanMissedKeys(store.stats())) return true;
-    const askedMs = clock.monotonicMs();
+    if (!this.#hasScanMissedKeys()) return true;
+    const askedMs = this.#deps.clock.monotonicMs();
     this.#isSaveAwaited = true;
     // The running job may have begun before the last scan.
     await this.#work;
@@ -271,18 +263,19 @@ export class Compactor {
   /** Leaves the disk reserve alone. A failure only leaves an older set in place. */
   async #saveResidents(stop: SharedArrayBuffer): Promise<void> {
     const { store, walState, clock, device, folder, fileBytes, lane, jobs, logger } = this.#deps;
-    const stats = store.stats();
-    const { items, hits } = stats;
+    const { items, hits } = store.stats();
     const atMs = clock.monotonicMs();
     this.#saved = { atMs, bytes: walState.counter('bytes'), hits };
-    const covered = { atMs, scans: store.clientScans, evictions: evictionsOf(stats) };
+    const covered = { atMs, scans: store.loggedScans };
     this.#isSaveAwaited = false;
     this.#scanDueMs = atMs + BACKOFF_MS;
     const neededBytes = reserveBytes(walState.counter('logBytes'), fileBytes) + items * SLOT_BYTES;
     if (device.freeBytes(folder) < neededBytes) return;
     const header = this.#header(0, new Uint8Array(NODE_ID_BYTES), 'resident');
+    const onSaved = store.arenas.map(({ quotas }) => quotas.beginSave());
     try {
       await jobs.saveResidents({ folder, header, store: store.handle, lane, stop });
+      for (const callback of onSaved) callback();
       this.#covered = covered;
       this.#scanDueMs = atMs + SCAN_SAVE_FACTOR * (clock.monotonicMs() - atMs);
     } catch (error) {

@@ -24,6 +24,8 @@ export const RENEWAL_BASE_AT = 8;
 export const RENEWAL_DIGEST_AT = 16;
 /** The core renews no shorter value (`assembly/memory/renewal.ts`). */
 export const RENEWAL_MIN_BYTES = 256;
+/** The encoding of a purge whose key is a scan's prefix. Earlier releases purge only that key. */
+export const PURGE_OF_PREFIX = 1;
 
 /**
  * Record kinds as stored on disk. 0 is the feed's filler and never appears in a log. Only a backup

@@ -20,7 +20,7 @@ import type { DamageLocation } from '../format/damage.js';
 import type { FileScan } from '../format/fileScan.js';
 import { NO_LOCATION, TIER_MIN_VALUE_BYTES } from '../format/location.js';
 import type { ManifestFile } from '../format/manifest.js';
-import { RENEWAL_MIN_BYTES, type RecordCursor } from '../format/record.js';
+import { PURGE_OF_PREFIX, RENEWAL_MIN_BYTES, type RecordCursor } from '../format/record.js';
 import { scanFinishedFile } from '../format/verify.js';
 import { hashKey, KeyFilter } from './keyFilter.js';
 import { LoadProgress } from './loadProgress.js';
@@ -29,6 +29,7 @@ import { type LogPosition, PurgeAndTieIndex } from './purgeAndTieIndex.js';
 import { type Renewal, RenewalIndex } from './renewalIndex.js';
 import { Replayer } from './replayer.js';
 import { ResidentSet, type Residents } from './residentSet.js';
+import { ScanIndex } from './scanIndex.js';
 
 /**
  * The work of one pass over the log:
@@ -93,6 +94,9 @@ export interface LoadTask {
   readonly edited?: { readonly keys: SharedArrayBuffer; readonly step: EditedStep } | undefined;
   /** Buffer of a `PurgeAndTieIndex`. Purged records are skipped. */
   readonly purgesAndTies: SharedArrayBuffer | undefined;
+  /** Buffer of a `ScanIndex`, and the mask of the databases to which it applies. */
+  readonly scans?: SharedArrayBuffer | undefined;
+  readonly scanned?: number;
   /** Buffer of a `RenewalIndex`. */
   readonly renewals?: SharedArrayBuffer | undefined;
   /** The resident set, which gives the loaded values their ranks. */
@@ -153,6 +157,7 @@ class Loader {
   /** Whether this pass loads the edited keys. */
   readonly #loadsEdited: boolean;
   readonly #purgesAndTies: PurgeAndTieIndex | undefined;
+  readonly #scans: ScanIndex | undefined;
   readonly #renewals: RenewalIndex | undefined;
   readonly #residents: ResidentSet | undefined;
   readonly #hasRanks: boolean;
@@ -182,6 +187,7 @@ class Loader {
     });
     this.#keys = task.keys && new KeyFilter(task.keys);
     this.#purgesAndTies = task.purgesAndTies && new PurgeAndTieIndex(task.purgesAndTies);
+    this.#scans = task.scans && new ScanIndex(task.scans);
     this.#renewals = task.renewals && new RenewalIndex(task.renewals);
     this.#residents = task.residents && new ResidentSet(task.residents);
     this.#hasRanks = task.residents?.policy === store.arenas[0]?.headerWord('H_POLICY')[0];
@@ -244,7 +250,10 @@ class Loader {
   }
 
   #indexPurgeOrTie(scan: FileScan, cursor: RecordCursor): void {
-    if (cursor.kind === 'purge')
+    if (cursor.kind === 'purge' && cursor.encoding === PURGE_OF_PREFIX) {
+      const savedVersion = this.#task.residents?.highestVersion ?? 0n;
+      if (cursor.version() > savedVersion) this.#scans?.add(scan.bytes, cursor);
+    } else if (cursor.kind === 'purge')
       this.#purgesAndTies?.addPurge(scan.bytes, cursor, this.#positionOf(scan, cursor));
     else if (cursor.isTie()) this.#purgesAndTies?.addTie(scan.bytes, cursor);
   }
@@ -343,9 +352,10 @@ class Loader {
   }
 
   #wasEvicted(bytes: Uint8Array, cursor: RecordCursor): boolean {
-    const { evicting = 0 } = this.#task;
-    if (!isInMask(evicting, databaseOf(bytes, cursor.keyAt, cursor.valueAt))) return false;
-    return this.#residents?.lacks(bytes, cursor) === true;
+    const { evicting = 0, scanned = 0 } = this.#task;
+    const database = databaseOf(bytes, cursor.keyAt, cursor.valueAt);
+    if (isInMask(scanned, database) && this.#scans?.covers(bytes, cursor)) return true;
+    return isInMask(evicting, database) && this.#residents?.lacks(bytes, cursor) === true;
   }
 
   #isPurged(scan: FileScan, cursor: RecordCursor): boolean {

@@ -73,6 +73,7 @@ import { PurgeAndTieIndex } from './purgeAndTieIndex.js';
 import { RenewalIndex } from './renewalIndex.js';
 import { evictableOf } from './residentFile.js';
 import { ResidentSet, type Residents } from './residentSet.js';
+import { ScanIndex } from './scanIndex.js';
 import { findCutoffMs, findRemovesCutoffMs, sumFooters, type Totals } from './totals.js';
 
 /** Share of the estimated free memory that the first attempt fills. */
@@ -237,6 +238,7 @@ interface Limits {
 /** Built by the first attempt and reused by later ones. Each is absent if it would be empty. */
 interface Indexes {
   purgesAndTies?: PurgeAndTieIndex;
+  scans?: ScanIndex;
   renewals?: RenewalIndex;
 }
 
@@ -307,11 +309,18 @@ class Attempt {
       arena.headerWord('H_RECENCY_QUANTUM')[0] = residents?.recencyQuantum ?? 0;
   }
 
+  /** The databases of which the keys with a scanned prefix are left out. */
+  get #scanned(): number {
+    const databases = this.#indexes.scans?.databases ?? 0;
+    return evictableOf(this.store, databases) & ~this.store.durableDatabases;
+  }
+
   /** The purges and ties come first, because they apply to renewals. */
   async buildIndexes(): Promise<Indexes> {
     const { purgesAndTies, renewals } = this.#totals;
     const indexes = this.#indexes;
     if (purgesAndTies > 0) indexes.purgesAndTies = PurgeAndTieIndex.create(purgesAndTies);
+    if (purgesAndTies > 0) indexes.scans = new ScanIndex();
     await this.#load({ ...FULL_RANGE, mode: 'purgesAndTies' });
     for (let puts = RENEWED_PUTS.first; renewals > 0; puts *= RENEWED_PUTS.factor) {
       indexes.renewals = RenewalIndex.create(Math.min(puts, renewals));
@@ -531,9 +540,10 @@ class Attempt {
     const maxVersion = this.#totals.maxVersion > floor ? this.#totals.maxVersion : floor;
     const unloaded = this.#knownMs > 0 ? firstVersionAt(this.#knownMs) - 1n : 0n;
     const leftOut = this.#evicting === 0 ? 0n : (this.#deps.residents?.highestVersion ?? 0n);
-    const known = [unloaded, evicted, leftOut].reduce(higherVersion);
+    const unlisted = this.#scanned === 0 ? 0n : (this.#indexes.scans?.highestVersion ?? 0n);
+    const known = [unloaded, evicted, leftOut, unlisted].reduce(higherVersion);
     const watermark = known < maxVersion ? known : maxVersion;
-    const whole = this.#wholeDatabases & ~this.#evicting;
+    const whole = this.#wholeDatabases & ~this.#evicting & ~this.#scanned;
     const byDatabase = Array.from({ length: DATABASES }, (_, database) =>
       (whole >> database) & 1 && floor < watermark ? floor : watermark,
     );
@@ -620,7 +630,9 @@ class Attempt {
     const edited = step && this.#editedKeys && { keys: this.#editedKeys.buffer, step };
     const { purgesAndTies, renewals } = this.#indexes;
     const indexes = { purgesAndTies: purgesAndTies?.buffer, renewals: renewals?.buffer };
-    const filter = { ...range, ...indexes, edited, keys: keys?.buffer, evicting: this.#evicting };
+    const scans = this.#indexes.scans?.buffer;
+    const leftOut = { evicting: this.#evicting, scans, scanned: this.#scanned };
+    const filter = { ...range, ...indexes, ...leftOut, edited, keys: keys?.buffer };
     try {
       const tasks = lanes.map((lane, thread) =>
         load({ ...shared, ...filter, scope: this.#scope, nowMs, lane, thread }),
@@ -641,7 +653,8 @@ class Attempt {
     const files = this.#deps.opened.files.length;
     const sinceMs = this.#sinceMs;
     const hasAll = sinceMs === 0 && this.#counts.rejected === 0;
-    const hasAllOf = hasAll ? ALL_DATABASES & ~this.#evicting : this.#intactDatabases;
+    const complete = ALL_DATABASES & ~this.#evicting & ~this.#scanned;
+    const hasAllOf = hasAll ? complete : this.#intactDatabases;
     return { store: this.store, files, ...this.#counts, sinceMs, hasAllOf };
   }
 }

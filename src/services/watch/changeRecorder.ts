@@ -102,6 +102,8 @@ export class ChangeRecorder {
     while (((head - feed.position) | 0) > 0 && feed.next()) {
       const kind = KINDS[feed.kind];
       if (feed.kind === 'part' || feed.isCheckpoint) continue;
+      // A purge with an encoding is the record of a scan, and names no key.
+      if (feed.kind === 'purge' && feed.encoding !== 0) continue;
       for (const follower of this.#followers) follower(feed);
       if (kind === undefined) continue;
       const key = kind === CHANGE_CLEAR ? keyOfClear(feed.encoding) : feed.key();

@@ -71,6 +71,7 @@ export const SCAN_DOUBT = {
   run: CLUSTER,
   topologyVersion: 7,
   untilMs: 1_700_000_000_000,
+  prefixes: [0x1234_5665],
   unsharded: 4,
   ranges: [Uint8Array.of(), Uint8Array.of(109)],
   mask: Uint8Array.of(2),

@@ -250,6 +250,30 @@ test.each([
   }
 });
 
+test('a crash right after a scan loads no key that it has missed, but all others', async () => {
+  const node = new FullNode();
+  const value = new Uint8Array(1000);
+  const write = (name: string, count: number): void =>
+    node.run(count, (n) => ({ op: OP.SET, key: `${name} ${n}`, value }));
+  write('page', 2 * node.capacity);
+  await node.save();
+  write('user', 300);
+  // The next start has room for all that this evicts.
+  write('page', 2 * node.capacity);
+  write('other', 100);
+  expect(node.rig.scan('user ').length).toBeLessThan(300);
+  write('user again', 10);
+  const counts = async (): Promise<number[]> => {
+    const { rig } = await node.restart({ memoryBytes: 32 * MIB });
+    return ['user ', 'other '].map((prefix) => rig.scan(prefix).length);
+  };
+  expect(await counts()).toEqual([10, 100]);
+  // A set that is saved after a scan tells which keys were evicted.
+  node.rig.scan('other ');
+  await node.save();
+  expect((await counts())[1]).toBe(100);
+});
+
 describe.each(nightlyAfterFirst(QUOTA_MODES))(
   'a database within its quota in the mode %s',
   (mode) => {
