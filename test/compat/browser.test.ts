@@ -216,7 +216,7 @@ describe('in a browser', () => {
     test('sequential calls are not delayed by timers', async () => {
       const count = await page.evaluate(async (url) => {
         const { connect } = (globalThis as unknown as PageGlobals).orlop;
-        const cache = connect(url);
+        const cache = connect(url, { timeoutMs: 60_000 });
         await cache.ping();
         // With timers disabled, a client that waited for one to send a frame would never finish.
         const { setTimeout } = globalThis;
@@ -249,9 +249,9 @@ describe('in a browser', () => {
     const server = await startServer({ environment: { ORLOP_AUTH_TOKEN: 'secret' } });
     const result = await page.evaluate(async (url) => {
       const { connect } = (globalThis as unknown as PageGlobals).orlop;
-      const wrong = connect(url, { token: 'guess' });
+      const wrong = connect(url, { token: 'guess', timeoutMs: 60_000 });
       const refused = await wrong.get('k').catch((error: { code: string }) => error.code);
-      const right = connect(url, { token: 'secret' });
+      const right = connect(url, { token: 'secret', timeoutMs: 60_000 });
       const stored = await right.set('k', 'v');
       await Promise.all([wrong.close(), right.close()]);
       return [refused, stored];

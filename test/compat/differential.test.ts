@@ -37,9 +37,11 @@ import { compareWaiters } from './differential/waiters.js';
 import { drawCommands, keysIn } from './differential/workload.js';
 
 const FILE = 'test/compat/differential.test.ts';
-const COMMANDS = effort * bySet({ quick: 60_000, nightly: 400_000 });
+const COMMANDS = effort * bySet({ quick: 24_000, nightly: 400_000 });
 const SMALL_COMMANDS = COMMANDS * bySet({ ci: 0.5, nightly: 1 });
 const WAITER_STEPS = COMMANDS / 400;
+/** A command that has not succeeded by then never does. */
+const MAX_COMMANDS = 500_000;
 const MAX_PIPELINE = 400;
 /** Commands of one slot can take a round trip each, which counts towards the later deadlines. */
 const MAX_CLUSTER_PIPELINE = 12;
@@ -86,6 +88,8 @@ interface Run {
   readonly isSpread?: boolean;
   /** See `Draw`. */
   readonly favorites?: readonly string[];
+  /** The run goes on beyond `count` until each of these commands has succeeded. */
+  readonly required?: readonly string[];
 }
 
 /** One connection to Orlop, and one to a Redis of its own. */
@@ -155,7 +159,8 @@ async function compare(port: number, run: Run): Promise<Set<string>> {
   const random = seededRandom(seed + version + Number(tag ?? prefix ?? 0));
   const draw = new (hasTrees ? LargeDraw : Draw)(random);
   draw.favorites = run.favorites;
-  for (let sent = 0; sent < count; ) {
+  const isIncomplete = () => run.required?.some((name) => !succeeded.has(name));
+  for (let sent = 0; sent < count || (sent < MAX_COMMANDS && isIncomplete()); ) {
     const renews = sent === 0 || draw.chance(0.1);
     // Abandoned keys would fill the node, which would then evict others.
     if (renews && sent > 0) await expectSameEffects([['del', ...draw.keys]], draw.tag);
@@ -180,9 +185,10 @@ it.each([
   { version: 3, sizes: 'around 4 KiB', count: COMMANDS / 3, events: 'EA' },
 ] as const)('replies like Redis in RESP$version, with collections $sizes', async (run) => {
   const node = await startNode();
-  const succeeded = await compare(node.respPort, { ...run, hasTrees: run.sizes !== 'small' });
-  const names = KEYSPACE_COMMANDS.map(({ name }) => name.split('|')[0] as string);
-  expect(names.filter((name) => !succeeded.has(name))).toEqual([]);
+  const required = KEYSPACE_COMMANDS.map(({ name }) => name.split('|')[0] as string);
+  const hasTrees = run.sizes !== 'small';
+  const succeeded = await compare(node.respPort, { ...run, hasTrees, required });
+  expect(required.filter((name) => !succeeded.has(name))).toEqual([]);
 });
 
 it.each(

@@ -10,11 +10,14 @@ import { startServer, type TestServer } from '../e2e/support/server.js';
 import { TestCluster } from '../e2e/support/testCluster.js';
 import { type RedisServer, startRedis } from '../support/redisServer.js';
 import { RespClient, type RespCommand } from '../support/respClient.js';
+import { bySet } from '../support/sets.js';
 import { tempDir } from '../support/tempDir.js';
 import { type ClusterRedis, contentsOf, startRedisCluster } from './importSupport.js';
 
 const BINARY = Buffer.from([0xff, 0x00, 0x0d, 0x0a, 0xc3]);
-const NAMES = Array.from({ length: 20_000 }, (_, n) => `member:${n}`.padEnd(20));
+const COUNT = bySet({ quick: 20_000, ci: 5000, nightly: 20_000 });
+/** Together they exceed `--max-value`. */
+const NAMES = Array.from({ length: COUNT }, (_, n) => `member:${n}`.padEnd(400_000 / COUNT));
 
 let server: RedisServer;
 let node: TestServer;

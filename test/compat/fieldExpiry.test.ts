@@ -5,6 +5,7 @@ import { expectBehavior, FIELD_BEHAVIORS } from '../support/fieldBehaviors.js';
 import { openClient } from '../support/openClient.js';
 import { startRedis } from '../support/redisServer.js';
 import { plainValue, RespClient } from '../support/respClient.js';
+import { waitFor } from '../support/waitFor.js';
 import { subscribeToEvents } from './differential/events.js';
 
 async function startOrlop() {
@@ -52,14 +53,19 @@ describe.each([
   });
 
   it('expiry invalidates a tracked key, and breaks WATCH', async () => {
-    const reader = await openClient(server.port, 3);
-    await reader.call('client', 'tracking', 'on');
-    await client.call('hset', 'tracked', 'a', 1, 'b', 2);
-    await client.call('hpexpire', 'tracked', 1000, 'fields', 1, 'a');
-    await reader.pipeline([
-      ['watch', 'tracked'],
-      ['hget', 'tracked', 'a'],
-    ]);
+    // After a stall, the field can expire before it is read.
+    const reader = await waitFor(async () => {
+      const opened = await openClient(server.port, 3);
+      await opened.call('client', 'tracking', 'on');
+      await client.call('hset', 'tracked', 'a', 1, 'b', 2);
+      await client.call('hpexpire', 'tracked', 1000, 'fields', 1, 'a');
+      const replies = await opened.pipeline([
+        ['watch', 'tracked'],
+        ['hget', 'tracked', 'a'],
+      ]);
+      expect(replies.map(plainValue)).toEqual(['OK', '1']);
+      return opened;
+    });
     expect(plainValue(await reader.read())).toEqual(['invalidate', ['tracked']]);
     expect((await reader.pipeline([['multi'], ['ping'], ['exec']])).map(plainValue)[2]).toBe(null);
   });

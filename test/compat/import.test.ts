@@ -19,7 +19,7 @@ import { readText } from '../../src/protocol/text.js';
 import { OP_CALL } from '../../src/protocol/wire.js';
 import { makeAuthority, makeCertificate } from '../e2e/support/certificates.js';
 import { type CliOptions, orlop } from '../e2e/support/cli.js';
-import { SHARDED } from '../e2e/support/cluster.js';
+import { NO_FAULTS, SHARDED } from '../e2e/support/cluster.js';
 import { fetchMetric } from '../e2e/support/documents.js';
 import { freePort } from '../e2e/support/ports.js';
 import { SecretFolder } from '../e2e/support/security.js';
@@ -187,7 +187,7 @@ describe('orlop import', () => {
     expect(await contentsOf([node.respPort])).toEqual(await contentsOf([redis.port]));
   });
 
-  it('sends what exceeds the budget in parts, and leaves no fragment if one fails', async () => {
+  it('sends what exceeds the budget in parts, and leaves no fragment @nightly', async () => {
     const flags = ['--resp-port', '0', '--max-value', '512kb', '--max-work', '5000'];
     const strict = await startServer({ flags });
     onTestFinished(async () => void (await strict.stop()));
@@ -566,7 +566,7 @@ describe('orlop import', () => {
 describe('orlop import --follow', () => {
   const SAFE = /^safe to switch: backlog \d+ keys/m;
   const EQUAL = { skipped: {}, different: 0 };
-  const cluster = TestCluster.shared(['--resp-port', '0', ...SHARDED]);
+  const CLUSTER_FLAGS = [...NO_FAULTS, '--resp-port', '0', ...SHARDED];
 
   it('ends equal under random writes, a flush, a swap and lost connections', async () => {
     const rules = ['+@read', '+select', '+info', '+ping', '+client|id', '+client|tracking'];
@@ -608,6 +608,7 @@ describe('orlop import --follow', () => {
   });
 
   it('follows a Redis Cluster into a cluster, as it reshards and fails over @nightly', async () => {
+    const cluster = await TestCluster.start(CLUSTER_FLAGS);
     const masters = await startRedisCluster(true);
     const [first, second, replica] = masters as [ClusterRedis, ClusterRedis, ClusterRedis];
     const writer = await RandomWriter.connect(masters.map(({ server }) => server.port));
@@ -658,6 +659,7 @@ describe('orlop import --follow', () => {
   });
 
   it('does not send a write again while a slow node may still run it', async () => {
+    const cluster = await TestCluster.start(CLUSTER_FLAGS);
     const connection = { url: cluster.at(0).url, urls: [], token: undefined, tls: undefined };
     const client = new RawClient({ ...connection, timeoutMs: 30_000 });
     onTestFinished(() => client.close());

@@ -5,6 +5,7 @@ import { type RedisServer, startRedis } from '../support/redisServer.js';
 import { RespClient } from '../support/respClient.js';
 import { type RunScript, scriptRunner } from '../support/scripts.js';
 import { effort, replayLine, seed } from '../support/seed.js';
+import { bySet } from '../support/sets.js';
 import { Draw } from './differential/draw.js';
 
 /** `cmsgpack` shows each bit of a decoded number, but NaN has many encodings. */
@@ -133,7 +134,7 @@ it.each([
   ['structures', STRUCTS, 1000, structure],
 ] as const)('converts %s as Redis does', async (_name, script, count, make) => {
   const client = await RespClient.connect(redis.port, 2);
-  for (let n = 0; n < count * effort; n++) {
+  for (let n = 0; n < count * effort * bySet({ ci: 0.5, nightly: 1 }); n++) {
     const text = make();
     const value = Buffer.from(text, 'latin1');
     const expected = await client.raw('EVAL', script, 0, value);

@@ -7,7 +7,7 @@ import type { Request } from '../../src/protocol/request.js';
 import { STATUS } from '../../src/protocol/status.js';
 import { OP_CLEAR, OP_DELETE, OP_GET, OP_INCR, OP_SET } from '../../src/protocol/wire.js';
 import { replayLine, seed } from '../support/seed.js';
-import { nightlyAfterFirst } from '../support/sets.js';
+import { bySet, nightlyAfterFirst } from '../support/sets.js';
 import { fetchMetrics } from './support/documents.js';
 import { type DecodedResponse, get, RawSocket, set } from './support/rawSocket.js';
 import { startServer, type TestServer } from './support/server.js';
@@ -17,6 +17,7 @@ const MIB = 1024 * 1024;
 const CONNECTIONS = 8;
 const FRAMES = 60;
 const KEYS = 40;
+const ROUNDS = bySet({ ci: 1, nightly: 3 });
 /** Client options for tests that are not about timeouts. */
 const LONG_TIMEOUT = { timeoutMs: 20_000 };
 
@@ -123,7 +124,8 @@ describe.each(nightlyAfterFirst([3, 1]))('a node with %i arenas', (arenas) => {
       return new Writer(seededRandom(random.below(2 ** 31)), socket, `writer ${n}`);
     });
     try {
-      for (let round = 0; round < 3; round++) await Promise.all(writers.map((one) => one.run()));
+      for (let round = 0; round < ROUNDS; round++)
+        await Promise.all(writers.map((one) => one.run()));
     } catch (cause) {
       throw new Error(replayLine(FILE), { cause });
     }

@@ -86,7 +86,7 @@ describe('orlop bench', () => {
   });
 
   // Only one request is in flight, so latencies that counted from the send would show one slow one.
-  it('finds a stall of 200 ms in its p99.9, and reports on Ctrl-C', async () => {
+  it('finds a stall of 200 ms in its p99.9 @nightly', async () => {
     const flags = '--rate 1000 --connections 1 --depth 1 --duration 1h';
     const { code, stdout } = await bench(flags, async (child) => {
       await sleep(100);
@@ -101,6 +101,12 @@ describe('orlop bench', () => {
     const { p99, p999 } = rowOf(stdout, 'fixed rate');
     expect(p999).toBeGreaterThan(180_000);
     expect(p99).toBeGreaterThan(100_000);
+  });
+
+  it('reports on Ctrl-C', async () => {
+    const flags = '--rate 100 --connections 1 --depth 1 --duration 1h';
+    const { code, stdout } = await bench(flags, (child) => child.kill('SIGINT'));
+    expect([code, stdout]).toEqual([0, expect.stringContaining('(interrupted)')]);
   });
 
   it('reports failed requests, and does not count them as successes', async () => {

@@ -2,7 +2,6 @@
 import { afterAll, beforeAll, describe, expect, expectTypeOf, it } from 'vitest';
 import {
   type Client,
-  connect,
   InvalidArgumentError,
   type Multi,
   type ScoredMember,
@@ -12,6 +11,7 @@ import { NAMESPACE_STRONG, OP_INCR } from '../../src/protocol/wire.js';
 import { callRequest, outcomeOf, sendCall } from '../support/calls.js';
 import { bySet } from '../support/sets.js';
 import { testValueProperties } from '../support/values.js';
+import { connect } from './support/patientClient.js';
 import { get, RawSocket } from './support/rawSocket.js';
 import { startServer, type TestServer } from './support/server.js';
 

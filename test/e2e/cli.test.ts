@@ -1,4 +1,4 @@
-/** The CLI against a node, each in its own process. */
+/** The CLI against a node process. */
 import { spawnSync } from 'node:child_process';
 import { existsSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
@@ -6,12 +6,13 @@ import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { packageFile } from '../../src/base/packageRoot.js';
 import { VERSION } from '../../src/base/version.js';
-import { connect } from '../../src/client/index.js';
 import { SETTING_TOPICS } from '../../src/config/settings.js';
 import { openLoadingServer } from '../../src/server/listeners/loadingServer.js';
 import { listenInTest } from '../support/listen.js';
 import { tempDir } from '../support/tempDir.js';
 import { type CliOptions, type CliResult, orlop } from './support/cli.js';
+import { orlopInProcess } from './support/inProcessCli.js';
+import { connect } from './support/patientClient.js';
 import { PortForwarder } from './support/portForwarder.js';
 import { startServer, type TestServer } from './support/server.js';
 
@@ -31,11 +32,19 @@ afterAll(async () => {
   await server.stop();
 });
 
-/** Runs a command with the node's URL and token in its environment. */
-function run(args: readonly string[], options: CliOptions = {}): Promise<CliResult> {
+/** Runs a command with a long timeout, and with the node's URL and token in its environment. */
+function run(
+  args: readonly string[],
+  options: CliOptions = {},
+  start = orlopInProcess,
+): Promise<CliResult> {
   const variables = { ORLOP_URL: server.url, ORLOP_AUTH_TOKEN: TOKEN, ...options.variables };
-  return orlop(args, { ...options, variables });
+  const patient = args.toSpliced(args[0] === 'cluster' ? 2 : 1, 0, '--timeout', '60s');
+  return start(patient, { ...options, variables });
 }
+
+/** For tests of the process itself: its pipes, its exit code and its end. */
+const runProcess = (args: readonly string[], options?: CliOptions) => run(args, options, orlop);
 
 async function json(args: readonly string[]): Promise<Record<string, unknown>> {
   return JSON.parse((await run([...args, '--json'])).stdout);
@@ -43,12 +52,12 @@ async function json(args: readonly string[]): Promise<Record<string, unknown>> {
 
 describe('set and get', () => {
   it('round-trip text', async () => {
-    expect(await run(['set', 'greeting', 'hello'])).toMatchObject({ code: 0, stdout: '' });
-    expect(await run(['get', 'greeting'])).toMatchObject({ code: 0, stdout: 'hello\n' });
+    expect(await runProcess(['set', 'greeting', 'hello'])).toMatchObject({ code: 0, stdout: '' });
+    expect(await runProcess(['get', 'greeting'])).toMatchObject({ code: 0, stdout: 'hello\n' });
   });
 
   it('exit with 1 on a miss', async () => {
-    const miss = await run(['get', 'absent']);
+    const miss = await runProcess(['get', 'absent']);
     expect(miss).toMatchObject({ code: 1, stdout: '' });
     expect(miss.stderr).toBe('orlop: key "absent" not found\n');
     expect(await json(['get', 'absent'])).toEqual({ key: 'absent', found: false });
@@ -56,8 +65,8 @@ describe('set and get', () => {
 
   it('pass bytes through pipes and files unchanged', async () => {
     const bytes = Uint8Array.from({ length: 70_000 }, (_, i) => (i * 7) & 0xff);
-    await run(['set', 'bytes', '-'], { stdin: bytes });
-    expect((await run(['get', 'bytes'])).bytes.equals(bytes)).toBe(true);
+    await runProcess(['set', 'bytes', '-'], { stdin: bytes });
+    expect((await runProcess(['get', 'bytes'])).bytes.equals(bytes)).toBe(true);
     const [from, to] = [join(folder, 'from'), join(folder, 'to')];
     writeFileSync(from, bytes);
     await run(['set', 'file', '--file', from]);
@@ -169,7 +178,7 @@ describe('touch and ttl', () => {
 
   it('expire a key after its TTL', async () => {
     await run(['set', 'gone', 'x', '--ttl', '1ms']);
-    expect(await run(['get', 'gone'])).toMatchObject({ code: 1 });
+    await expect.poll(() => run(['get', 'gone'])).toMatchObject({ code: 1 });
   });
 });
 
@@ -192,7 +201,8 @@ describe('scan', () => {
     const client = connect(server.url, { token: TOKEN });
     const gone = ['session:9 a', "session:it's", 'session:"'];
     await client.setMany(['a', 'session:\na', ...gone].map((name) => [name, 1] as const));
-    const example = /orlop scan .*/.exec((await run(['del', '--help'])).stdout)?.[0] ?? '';
+    const example =
+      /orlop scan .*/.exec((await orlopInProcess(['del', '--help'])).stdout)?.[0] ?? '';
     symlinkSync(packageFile('dist', 'src', 'main.js'), join(folder, 'orlop'));
     const PATH = `${folder}:${dirname(process.execPath)}:${process.env.PATH}`;
     const env = { PATH, ORLOP_URL: server.url, ORLOP_AUTH_TOKEN: TOKEN };
@@ -214,7 +224,7 @@ describe('scan', () => {
     const names = Array.from({ length: 20_000 }, (_, i) => `late:key:number:${i}`);
     await client.setMany(names.map((name) => [name, 1] as const));
     // The output exceeds the pipe buffer, so the scan finishes long before it is read.
-    const late = await run(['scan', '--prefix', 'late:'], { readAfterMs: 2_000 });
+    const late = await runProcess(['scan', '--prefix', 'late:'], { readAfterMs: 2_000 });
     expect(late.code).toBe(0);
     expect(new Set(late.stdout.trim().split('\n'))).toEqual(new Set(names));
     await client.delMany(names);
@@ -275,19 +285,19 @@ describe('connecting to a node', () => {
   it('reads the token from a flag, a file or the environment', async () => {
     const path = join(folder, 'token');
     writeFileSync(path, `${TOKEN}\n`);
-    const bare = { variables: { ORLOP_URL: server.url } };
-    const denied = await orlop(['ping', '--count', '1', '--json'], bare);
-    const refused = await orlop(['get', 'x', '--json'], bare);
+    const bare = (args: readonly string[]) => orlopInProcess([...args, '--url', server.url]);
+    const denied = await bare(['ping', '--count', '1', '--json']);
+    const refused = await bare(['get', 'x', '--json']);
     expect(denied.code === 0 || denied.code === 4).toBe(true);
     expect(refused.code).toBe(4);
     expect(JSON.parse(refused.stderr).error.code).toBe('UNAUTHENTICATED');
-    expect(await orlop(['stats'], bare)).toMatchObject({ code: 4 });
-    expect(await orlop(['set', 'x', 'y', '--auth-token-file', path], bare)).toMatchObject({
+    expect(await bare(['stats'])).toMatchObject({ code: 4 });
+    expect(await bare(['set', 'x', 'y', '--auth-token-file', path])).toMatchObject({
       code: 0,
     });
-    expect(await orlop(['get', 'x', '--auth-token', TOKEN], bare)).toMatchObject({ code: 0 });
+    expect(await bare(['get', 'x', '--auth-token', TOKEN])).toMatchObject({ code: 0 });
     const both = ['get', 'x', '--auth-token', TOKEN, '--auth-token-file', path];
-    expect(await orlop(both, bare)).toMatchObject({ code: 2 });
+    expect(await bare(both)).toMatchObject({ code: 2 });
   });
 
   it('accepts host:port', async () => {
@@ -297,11 +307,18 @@ describe('connecting to a node', () => {
   });
 
   it('exits with 3 immediately if the connection is refused', async () => {
-    const startMs = performance.now();
-    const unreachable = await run(['get', 'x', '--url', 'ws://127.0.0.1:1', '--timeout', '60s']);
+    // The test would time out before the command does.
+    const unreachable = await runProcess([
+      'get',
+      'x',
+      '--url',
+      'ws://127.0.0.1:1',
+      '--timeout',
+      '1h',
+    ]);
     expect(unreachable.code).toBe(3);
     expect(unreachable.stderr).toContain('127.0.0.1:1');
-    expect(performance.now() - startMs).toBeLessThan(40_000);
+
     expect(await run(['stats', '--url', 'ws://127.0.0.1:1'])).toMatchObject({ code: 3 });
   });
 
@@ -331,25 +348,25 @@ describe('connecting to a node', () => {
 
 describe('help', () => {
   it('shows examples for every command @nightly', async () => {
-    const main = await run(['--help']);
+    const main = await orlopInProcess(['--help']);
     for (const name of COMMANDS) expect(main.stdout).toMatch(new RegExp(`^  ${name} `, 'm'));
     expect(main.stdout).toContain('Exit codes:');
     for (const name of COMMANDS) {
-      const help = await run([name, '--help']);
+      const help = await orlopInProcess([name, '--help']);
       expect(help).toMatchObject({ code: 0, stderr: '' });
       expect(help.stdout).toMatch(/Examples:\n {2}\S*.*orlop/);
     }
   });
 
   it('groups the commands', async () => {
-    const { stdout } = await run(['--help']);
+    const { stdout } = await orlopInProcess(['--help']);
     expect(stdout).toMatch(/^Run nodes:\n {2}serve /m);
     expect(stdout).toMatch(/^Read and write keys:\n {2}get /m);
     expect(stdout).not.toContain('Commands:');
   });
 
   it('groups the settings by topic, and shows a default once', async () => {
-    const { stdout } = await run(['serve', '--help']);
+    const { stdout } = await orlopInProcess(['serve', '--help']);
     const topics = SETTING_TOPICS.map(({ title }) => `${title}:`);
     expect(stdout.match(/^\w[\w ]+:$/gm)).toEqual(['Examples:', 'Options:', ...topics]);
     expect(stdout).toMatch(/^Examples:\n/);
@@ -360,14 +377,14 @@ describe('help', () => {
   });
 
   it('suggests corrections for typos', async () => {
-    const command = await run(['stast']);
+    const command = await orlopInProcess(['stast']);
     expect(command).toMatchObject({ code: 2 });
     expect(command.stderr).toContain('Did you mean stats?');
-    const flag = await run(['serve', '--memroy', '1gb']);
+    const flag = await orlopInProcess(['serve', '--memroy', '1gb']);
     expect(flag).toMatchObject({ code: 2 });
     expect(flag.stderr).toContain('Did you mean --memory?');
-    expect(await run([])).toMatchObject({ code: 2 });
-    expect(await run(['--version'])).toMatchObject({ code: 0, stdout: `${VERSION}\n` });
+    expect(await orlopInProcess([])).toMatchObject({ code: 2 });
+    expect(await orlopInProcess(['--version'])).toMatchObject({ code: 0, stdout: `${VERSION}\n` });
   });
 
   it.each([
@@ -384,7 +401,7 @@ describe('help', () => {
   it('reports usage errors as JSON with --json', async () => {
     const wrong = [['get', 'x', '--tttl', '5'], ['get'], ['gett', 'x'], ['clear'], ['cluster']];
     for (const args of wrong) {
-      const { code, stdout, stderr } = await run([...args, '--json']);
+      const { code, stdout, stderr } = await orlopInProcess([...args, '--json']);
       expect({ code, stdout }).toEqual({ code: 2, stdout: '' });
       expect(JSON.parse(stderr)).toEqual({ error: { code: 'USAGE', message: expect.any(String) } });
     }
@@ -394,7 +411,7 @@ describe('help', () => {
 it.runIf(existsSync('/dev/full'))('fails if stdout cannot be written (ENOSPC)', async () => {
   const { url } = server;
   const main = packageFile('dist', 'src', 'main.js');
-  const command = `"${process.execPath}" "${main}" scan --url ${url} >/dev/full`;
+  const command = `"${process.execPath}" "${main}" scan --url ${url} --timeout 60s >/dev/full`;
   await run(['set', 'something', 'x']);
   const env = { ...process.env, ORLOP_AUTH_TOKEN: TOKEN };
   const { status, stderr } = spawnSync('sh', ['-c', command], { env, encoding: 'utf8' });

@@ -2,13 +2,15 @@
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { readFileSync, writeFileSync } from 'node:fs';
+import { createServer } from 'node:net';
 import { constants } from 'node:os';
 import { join } from 'node:path';
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished } from 'vitest';
 import { tryParseJson } from '../../src/base/json.js';
 import { packageFile } from '../../src/base/packageRoot.js';
 import { tempDir } from '../support/tempDir.js';
 import { type CliResult, orlop } from './support/cli.js';
+import { NO_IO_THREADS } from './support/cluster.js';
 import { freePort } from './support/ports.js';
 import { RawSocket } from './support/rawSocket.js';
 import { plainEnvironment, signalChildren, startServer } from './support/server.js';
@@ -21,15 +23,15 @@ const folder = tempDir();
 
 describe('orlop serve', () => {
   it.each(['SIGTERM', 'SIGINT'] as const)('exits with 0 on %s', async (signal) => {
-    const server = await startServer();
-    const startMs = performance.now();
+    // The test would time out before the drain does.
+    const server = await startServer({ flags: ['--drain-timeout', '1h'] });
     expect(await server.stop(signal)).toEqual({ code: 0, signal: null });
-    expect(performance.now() - startMs).toBeLessThan(10_000);
+
     expect(server.output()).toContain(`${signal}: draining in-flight requests`);
   });
 
   it('announces its shutdown as a JSON line if the log is JSON', async () => {
-    const server = await startServer({ flags: ['--name', 'a'] });
+    const server = await startServer({ flags: [...NO_IO_THREADS, '--name', 'a'] });
     await server.stop();
     const lines = server.output().trimEnd().split('\n');
     expect(lines.map((line) => tryParseJson(line) ?? line)).toContainEqual({
@@ -107,9 +109,8 @@ describe('orlop serve', () => {
   it.each(['auto', 'portable'])('serves on the main thread: %s', async (listener) => {
     const server = await startServer({ flags: ['--threads=0', '--listener', listener] });
     expect(server.output()).toMatch(/"threads":0,.*"msg":"listening"/);
-    const variables = { ORLOP_URL: server.url };
-    expect(await orlop(['set', 'a', 'b'], { variables })).toMatchObject({ code: 0 });
-    expect(await orlop(['get', 'a'], { variables })).toMatchObject({ stdout: 'b\n' });
+    expect(await orlop(['set', 'a', 'b', '--url', server.url])).toMatchObject({ code: 0 });
+    expect(await orlop(['get', 'a', '--url', server.url])).toMatchObject({ stdout: 'b\n' });
     expect(await server.stop()).toEqual({ code: 0, signal: null });
   });
 
@@ -144,22 +145,23 @@ describe('orlop serve', () => {
     const file = join(folder, 'node.yaml');
     writeFileSync(file, 'policy: fifo\nmax-value: 1mb\n');
     const server = await startServer({
-      flags: ['--config', file],
+      flags: [...NO_IO_THREADS, '--config', file],
       environment: { ORLOP_MAX_VALUE: '2mb' },
     });
-    const variables = { ORLOP_URL: server.url };
-    const { stdout } = await orlop(['stats', '--json'], { variables });
+    const { stdout } = await orlop(['stats', '--json', '--url', server.url]);
     expect(JSON.parse(stdout).settings).toMatchObject({ policy: 'fifo', max_value_bytes: 2 ** 21 });
     await server.stop();
   });
 
   it('does not start a local cluster if one of its ports is in use', async () => {
-    const server = await startServer();
-    const overlapping = ['--nodes', '2', '--port', String(server.port - 10), '--memory', '64mb'];
+    const port = await freePort();
+    const taken = createServer().listen(port + 10, '127.0.0.1');
+    onTestFinished(() => void taken.close());
+    await once(taken, 'listening');
+    const overlapping = ['--nodes', '2', '--port', String(port), '--memory', '64mb'];
     const run = await orlop(['serve', ...overlapping]);
     expect(run).toMatchObject({ code: 2, stdout: '' });
-    expect(run.stderr).toContain(`node-2 needs ports ${server.port} and ${server.port + 1}`);
-    await server.stop();
+    expect(run.stderr).toContain(`node-2 needs ports ${port + 10} and ${port + 11}`);
   });
 
   it('reports invalid settings and exits with 2', async () => {
@@ -177,7 +179,7 @@ describe('orlop serve', () => {
   });
 
   it('warns that --strategy is ignored for an existing cluster', async () => {
-    const flags = ['--data-dir', join(folder, 'again')];
+    const flags = [...NO_IO_THREADS, '--data-dir', join(folder, 'again')];
     await (await startServer({ flags })).stop();
     const again = await startServer({ flags: [...flags, '--strategy', 'chain'] });
     await again.stop();
@@ -193,7 +195,7 @@ describe('orlop serve', () => {
   });
 
   it('keeps its token out of the process list', async () => {
-    const server = await startServer({ flags: ['--auth-token', 'open-sesame'] });
+    const server = await startServer({ flags: [...NO_IO_THREADS, '--auth-token', 'open-sesame'] });
     const title = readFileSync(`/proc/${server.pid}/cmdline`, 'utf8');
     expect(title).toContain('--auth-token ***');
     expect(title).not.toContain('sesame');

@@ -2,21 +2,22 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { createServer as createHttpServer } from 'node:http';
 import { createServer, type Socket } from 'node:net';
-import { afterEach, describe, expect, test } from 'vitest';
+import { afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { packageFile } from '../../src/base/packageRoot.js';
 import {
   type Client,
   type ClientEvent,
   type ClientOptions,
-  connect,
   OrlopError,
 } from '../../src/client/index.js';
 import { listenInTest } from '../support/listen.js';
 import { tempDir } from '../support/tempDir.js';
 import { waitFor } from '../support/waitFor.js';
+import { NO_IO_THREADS } from './support/cluster.js';
 import { SLOW_SUITE_LISTENERS } from './support/listeners.js';
+import { connect } from './support/patientClient.js';
 import { freePort } from './support/ports.js';
-import { startServer } from './support/server.js';
+import { startServer, type TestServer } from './support/server.js';
 
 const sleep = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
 
@@ -32,32 +33,40 @@ afterEach(async () => {
   await Promise.all(clients.splice(0).map((client) => client.close({ drainMs: 100 })));
 });
 
-async function errorOf(promise: Promise<unknown>): Promise<{ error: unknown; tookMs: number }> {
-  const startMs = performance.now();
-  const error = await promise.then(
+function errorOf(promise: Promise<unknown>): Promise<unknown> {
+  return promise.then(
     () => undefined,
     (reason: unknown) => reason,
   );
-  return { error, tookMs: performance.now() - startMs };
 }
+
+/** Longer than a test may take, so a call that ends has not waited for its timeout. */
+const ENDLESS_MS = 3_600_000;
 
 describe('without a reachable node', () => {
   test('calls fail at their deadline and report the cause', async () => {
-    const client = open(`ws://127.0.0.1:${await freePort()}`, { timeoutMs: 2500 });
-    const [read, write] = await Promise.all([
-      errorOf(client.get('k')),
-      errorOf(client.setMany([['k', 1]], { timeoutMs: 100 })),
-    ]);
-    expect(read.error).toMatchObject({ code: 'TIMEOUT', outcome: 'none' });
-    expect((read.error as Error).message).toContain('ECONNREFUSED');
-    expect(read.tookMs).toBeGreaterThan(2490);
-    expect(read.tookMs).toBeLessThan(4900);
-    expect(write.tookMs).toBeLessThan(2400);
+    const events: ClientEvent[] = [];
+    const client = open(`ws://127.0.0.1:${await freePort()}`, {
+      timeoutMs: 500,
+      onEvent: (event) => events.push(event),
+    });
+    // The client knows the cause only once an attempt has failed.
+    await expect.poll(() => events).not.toEqual([]);
+    let isWaiting = true;
+    void errorOf(client.setMany([['k', 1]], { timeoutMs: ENDLESS_MS })).then(
+      () => (isWaiting = false),
+    );
+    const startMs = performance.now();
+    const error = await errorOf(client.get('k'));
+    // The client's clock counts whole milliseconds.
+    expect(performance.now() - startMs).toBeGreaterThan(490);
+    expect(error).toMatchObject({ code: 'TIMEOUT', outcome: 'none' });
+    expect((error as Error).message).toContain('ECONNREFUSED');
+    expect(isWaiting).toBe(true);
   });
 
   test('getOrSet runs the loader without waiting for the timeout', async () => {
-    // Longer than the test may take.
-    const client = open(`ws://127.0.0.1:${await freePort()}`, { timeoutMs: 3_600_000 });
+    const client = open(`ws://127.0.0.1:${await freePort()}`, { timeoutMs: ENDLESS_MS });
     for (const made of ['first', 'second']) {
       expect(await client.getOrSet('k', () => made, { ttl: '1s' })).toBe(made);
     }
@@ -75,14 +84,12 @@ describe('without a reachable node', () => {
     for (const server of [silent, garbage, web]) {
       const events: ClientEvent[] = [];
       const client = open(`ws://127.0.0.1:${await listenInTest(server)}`, {
-        timeoutMs: 3000,
+        timeoutMs: 300,
         connectTimeoutMs: 100,
         onEvent: (event) => events.push(event),
       });
-      const { error, tookMs } = await errorOf(client.get('k'));
-      expect(error).toMatchObject({ code: 'TIMEOUT', outcome: 'none' });
-      expect(tookMs).toBeLessThan(5500);
-      expect(events.length).toBeGreaterThan(0);
+      expect(await errorOf(client.get('k'))).toMatchObject({ code: 'TIMEOUT', outcome: 'none' });
+      await expect.poll(() => events).not.toEqual([]);
       expect(new Set(events.map((event) => event.type))).toEqual(new Set(['disconnected']));
       await client.close();
       server.close();
@@ -112,15 +119,13 @@ describe.each(SLOW_SUITE_LISTENERS)('when a node fails ($name)', ({ flags }) => 
   test('SIGKILL: calls fail immediately and succeed after a restart', async () => {
     const onPort = [...flags, '--port', String(await freePort())];
     const server = await startServer({ flags: onPort });
-    const client = open(server.url, { timeoutMs: 20_000 });
+    const client = open(server.url, { timeoutMs: ENDLESS_MS, stallMs: ENDLESS_MS });
     await client.set('k', 'v');
     await server.freeze();
     const sent = errorOf(client.set('k', 'w'));
     await sleep(100);
     await server.stop('SIGKILL');
-    const { error, tookMs } = await sent;
-    expect(error).toMatchObject({ code: 'DISCONNECTED', outcome: 'unknown' });
-    expect(tookMs).toBeLessThan(5000);
+    expect(await sent).toMatchObject({ code: 'DISCONNECTED', outcome: 'unknown' });
     const queued = client.get('k');
     const again = await startServer({ flags: onPort });
     expect(await queued).toBeUndefined();
@@ -137,10 +142,8 @@ describe.each(SLOW_SUITE_LISTENERS)('when a node fails ($name)', ({ flags }) => 
     const failed = await Promise.all(
       Array.from({ length: 100 }, (_, i) => errorOf(client.set(`k${i}`, 'w'))),
     );
-    for (const { error, tookMs } of failed) {
+    for (const error of failed)
       expect(error).toMatchObject({ code: 'TIMEOUT', outcome: 'unknown' });
-      expect(tookMs).toBeLessThan(4000);
-    }
     server.process.kill('SIGCONT');
     await waitFor(() => client.get('k'));
     expect(await client.get('k', { timeoutMs: 20_000 })).toBe('v');
@@ -163,23 +166,24 @@ describe.each(SLOW_SUITE_LISTENERS)('when a node fails ($name)', ({ flags }) => 
   });
 
   test('SIGTERM: every call succeeds or fails with an OrlopError', async () => {
-    const server = await startServer({ flags });
+    const server = await startServer({ flags: [...flags, '--drain-timeout', '1m'] });
     const events: ClientEvent[] = [];
-    const client = open(server.url, { timeoutMs: 2000, onEvent: (event) => events.push(event) });
+    const onEvent = (event: ClientEvent): void => void events.push(event);
+    const client = open(server.url, { timeoutMs: 2000, stallMs: ENDLESS_MS, onEvent });
     await client.ping({ timeoutMs: 20_000 });
     const codes = new Map<string, number>();
     const count = (code: string): void => void codes.set(code, (codes.get(code) ?? 0) + 1);
     let calling = true;
     const callers = Array.from({ length: 20 }, async (_, caller) => {
       for (let i = 0; calling; i++) {
-        const { error } = await errorOf(client.set(`${caller}:${i}`, 'v'));
+        const error = await errorOf(client.set(`${caller}:${i}`, 'v'));
         if (error !== undefined) expect(error).toBeInstanceOf(OrlopError);
         count(error === undefined ? 'OK' : (error as OrlopError).code);
       }
     });
     await expect.poll(() => codes.get('OK') ?? 0).toBeGreaterThan(20);
     expect(await server.stop()).toEqual({ code: 0, signal: null });
-    await sleep(50);
+    await expect.poll(() => events.map(({ type }) => type)).toContain('disconnected');
     calling = false;
     await Promise.all(callers);
     const lost = events.find((event) => event.type === 'disconnected');
@@ -189,9 +193,9 @@ describe.each(SLOW_SUITE_LISTENERS)('when a node fails ($name)', ({ flags }) => 
 
 test('a scan misses no key if the node restarts between pages', async () => {
   const folder = tempDir();
-  const flags = ['--data-dir', folder, '--port', String(await freePort())];
+  const flags = [...NO_IO_THREADS, '--data-dir', folder, '--port', String(await freePort())];
   const server = await startServer({ flags });
-  const client = open(server.url, { timeoutMs: 20_000 });
+  const client = open(server.url);
   const keys = Array.from({ length: 1000 }, (_, i) => `k${i}`);
   await client.setMany(keys.map((key) => [key, 'v']));
   const scan = client.scan({ pageSize: 100 });
@@ -206,43 +210,49 @@ test('a scan misses no key if the node restarts between pages', async () => {
 
 describe('an auth token', () => {
   const token = 'correct horse';
+  let server: TestServer;
+  beforeAll(async () => {
+    server = await startServer({ environment: { ORLOP_AUTH_TOKEN: 'correct-horse' } });
+    return () => server.stop('SIGKILL');
+  });
 
   test('is accepted from the options or the URL', async () => {
-    const server = await startServer({ environment: { ORLOP_AUTH_TOKEN: 'correct-horse' } });
     const byOption = open(server.url, { token: 'correct-horse' });
     expect(await byOption.set('k', 'v')).toBe(true);
     const byUrl = open(server.url.replace('ws://', 'ws://:correct-horse@'));
     expect(await byUrl.get('k')).toBe('v');
-    await server.stop();
   });
 
   test.each([
     ['wrong', { token }],
     ['missing', {}],
   ])('that is %s fails the client with a typed error and no retry', async (_, options) => {
-    const server = await startServer({ environment: { ORLOP_AUTH_TOKEN: 'correct-horse' } });
     const events: ClientEvent[] = [];
     const onEvent = (event: ClientEvent): void => void events.push(event);
-    const client = open(server.url, { ...options, timeoutMs: 60_000, onEvent });
-    const { error, tookMs } = await errorOf(client.get('k'));
+    const client = open(server.url, {
+      ...options,
+      timeoutMs: ENDLESS_MS,
+      connectTimeoutMs: 60_000,
+      onEvent,
+    });
+    const error = await errorOf(client.get('k'));
     expect(error).toMatchObject({ name: 'UnauthenticatedError', code: 'UNAUTHENTICATED' });
-    expect(tookMs).toBeLessThan(30_000);
+
     await sleep(500);
     expect(events.map((event) => event.type)).toEqual(['failed']);
-    expect((await errorOf(client.set('k', 1))).error).toMatchObject({ code: 'UNAUTHENTICATED' });
-    await server.stop();
+    expect(await errorOf(client.set('k', 1))).toMatchObject({ code: 'UNAUTHENTICATED' });
   });
 });
 
 describe('closing', () => {
   test('waits for in-flight calls', async () => {
-    const server = await startServer();
+    const server = await startServer({ flags: NO_IO_THREADS });
     const client = connect(server.url);
     const entries = Array.from({ length: 20_000 }, (_, i) => [`k${i}`, i] as const);
     const stored = client.setMany(entries);
     const last = client.set('last', 'v');
     await client.ping();
-    await client.close();
+    await client.close({ drainMs: 60_000 });
     expect(await stored).toBe(20_000);
     expect(await last).toBe(true);
     await expect(client.get('k')).rejects.toMatchObject({ code: 'CLOSED' });

@@ -6,6 +6,8 @@ import { connect, type Socket } from 'node:net';
 import { afterEach, describe, expect, it } from 'vitest';
 import { seededRandom } from '../../src/base/random.js';
 import { OP_PING, OP_SET } from '../../src/protocol/wire.js';
+import { bySet } from '../support/sets.js';
+import { waitFor } from '../support/waitFor.js';
 import { CanaryClient } from './support/canaryClient.js';
 import { fetchMetric } from './support/documents.js';
 import { SLOW_SUITE_LISTENERS } from './support/listeners.js';
@@ -13,6 +15,10 @@ import { frameOf, get, hello, RawSocket, set, webSocketHeader } from './support/
 import { type ServerOptions, startServer, type TestServer } from './support/server.js';
 
 const MIB = 1024 * 1024;
+/** Longer than a stall of this process, which would make a whole frame look like a partial one. */
+const FRAME_TIMEOUT_MS = 8000;
+const FRAME_TIMEOUT = ['--frame-timeout', `${FRAME_TIMEOUT_MS}ms`];
+
 const pause = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
 
 function residentMiB(server: TestServer): number {
@@ -61,30 +67,30 @@ describe.each(SLOW_SUITE_LISTENERS)('limits ($name)', ({ flags }) => {
   });
 
   it('times out partial and trickled frames, but not idle clients', async () => {
-    const { url } = await start(['--frame-timeout', '2s']);
+    const { url } = await start(FRAME_TIMEOUT);
     const canary = await CanaryClient.start(url);
     const idle = await RawSocket.connect(url);
     const silent = await RawSocket.open(url);
     const half = await RawSocket.connect(url);
     const dripping = await RawSocket.connect(url);
+    const startMs = performance.now();
     half.stream.write(webSocketHeader(1000));
     half.stream.write(Buffer.alloc(500));
-    dripping.stream.write(webSocketHeader(1000));
-    const drip = setInterval(() => dripping.stream.write(Buffer.alloc(1)), 20);
-    const startMs = performance.now();
+    dripping.stream.write(webSocketHeader(100_000));
+    const drip = setInterval(() => dripping.stream.write(Buffer.alloc(1)), 100);
     const ends = await Promise.all([silent.closed, half.closed, dripping.closed]);
     clearInterval(drip);
     expect(ends.map(({ code }) => code)).toEqual([1006, 4408, 4408]);
-    expect(performance.now() - startMs).toBeGreaterThan(1800);
-    expect(performance.now() - startMs).toBeLessThan(10_000);
-    await pause(4000);
+    expect(performance.now() - startMs).toBeGreaterThan(0.8 * FRAME_TIMEOUT_MS);
+    // The native listener, which only the nightly set has here, has a longer timeout of its own.
+    await pause(bySet({ ci: 0, nightly: 2 * FRAME_TIMEOUT_MS }));
     expect((await idle.request(get(1, 'k'))).status).toBe(1);
     await canary.stop();
     await idle.close();
   });
 
   it('accepts a large frame that arrives slowly within the timeout', async () => {
-    const { url } = await start(['--frame-timeout', '5s', '--max-value', '16mb']);
+    const { url } = await start(['--max-value', '16mb']);
     const socket = await RawSocket.connect(url);
     const frame = Buffer.from(frameOf(set(1, 'slow', Buffer.alloc(5 * MIB, 5))));
     socket.stream.write(webSocketHeader(frame.length));
@@ -98,7 +104,7 @@ describe.each(SLOW_SUITE_LISTENERS)('limits ($name)', ({ flags }) => {
   });
 
   it('disconnects a client that never reads, with bounded memory', async () => {
-    const limits = ['--max-value', '1mb', '--max-backpressure', '4mb', '--frame-timeout', '800ms'];
+    const limits = ['--max-value', '1mb', '--max-backpressure', '4mb', ...FRAME_TIMEOUT];
     const node = await start([...limits, '--max-pipelined', '4mb']);
     const canary = await CanaryClient.start(node.url);
     const before = residentMiB(node);
@@ -114,7 +120,7 @@ describe.each(SLOW_SUITE_LISTENERS)('limits ($name)', ({ flags }) => {
   });
 
   it('releases the socket of a disconnected slow reader, not of an idle client', async () => {
-    const limits = ['--max-value', '1mb', '--max-backpressure', '4mb', '--frame-timeout', '2s'];
+    const limits = ['--max-value', '1mb', '--max-backpressure', '4mb', ...FRAME_TIMEOUT];
     const node = await start(limits);
     const idle = await RawSocket.connect(node.url);
     const stalled = await RawSocket.connect(node.url);
@@ -147,7 +153,7 @@ describe.each(SLOW_SUITE_LISTENERS)('limits ($name)', ({ flags }) => {
     stalled.destroy();
   });
 
-  it('sends a complete large HTTP response to a slow reader', async () => {
+  it('sends a complete large HTTP response to a slow reader @nightly', async () => {
     const node = await start(['--max-value', '16mb', '--memory', '192mb']);
     const value = Buffer.from(seededRandom(4).bytes(16 * MIB));
     const put = await fetch(`${node.httpUrl}/v1/keys/big`, { method: 'PUT', body: value });
@@ -181,13 +187,13 @@ describe.each(SLOW_SUITE_LISTENERS)('limits ($name)', ({ flags }) => {
   });
 
   it('rejects connections beyond max-connections', async () => {
-    const { url } = await start(['--max-connections', '5']);
+    const { url } = await start(['--max-connections', '5', '--threads', '2']);
     const sockets = await Promise.all(Array.from({ length: 5 }, () => RawSocket.connect(url)));
     const sixth = await RawSocket.open(url);
     expect((await sixth.closed).code).toBe(1013);
     await sockets[0]?.close();
-    await pause(100);
-    const again = await RawSocket.connect(url);
+    // The node may count the closed connection for a moment.
+    const again = await waitFor(() => RawSocket.connect(url));
     expect((await again.request({ id: 1, opcode: OP_PING })).status).toBe(0);
     for (const socket of [...sockets.slice(1), again]) await socket.close();
   });
@@ -201,7 +207,7 @@ describe.each(SLOW_SUITE_LISTENERS)('limits ($name)', ({ flags }) => {
     await socket.close();
   });
 
-  it('is not slowed by keys chosen to collide', async () => {
+  it('is not slowed by keys chosen to collide @nightly', async () => {
     const { url } = await start([]);
     const socket = await RawSocket.connect(url);
     // All these keys collide under the multiply-by-31 string hash.

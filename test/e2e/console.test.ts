@@ -10,6 +10,7 @@ import { connect } from '../../src/client/index.js';
 import { HTTP_ROUTES } from '../../src/protocol/http/httpRoutes.js';
 import { hashPassword } from '../../src/security/credentialHashing.js';
 import type { Browser } from '../../tools/playwright.js';
+import { bySet } from '../support/sets.js';
 import { waitFor } from '../support/waitFor.js';
 import { ConsoleTab, launchChromium, WAIT } from './support/consoleBrowser.js';
 import { keyBrowser } from './support/keyBrowser.js';
@@ -21,6 +22,9 @@ import { TestCluster } from './support/testCluster.js';
 const PASSWORD = 'correct hörse battery';
 const KEY_COUNT = 4000;
 const PRODUCTS = Array.from({ length: KEY_COUNT }, (_, n) => `product:${n}`);
+const LOAD_PAUSE_MS = bySet({ quick: 100, ci: 400, nightly: 100 });
+/** Only nightly tests kill a node. */
+const FAILURE_TIMEOUT = bySet({ quick: '2s', ci: '2m', nightly: '2s' });
 const MIB = 1024 * 1024;
 const PROFILE = { id: 7, name: 'Ada Lovelace', roles: ['author'], address: { city: 'London' } };
 
@@ -51,7 +55,7 @@ async function runLoad(): Promise<void> {
     const writes = [0, 1, 2, 3].map((n) => shop.set(`session:${(4 * round + n) % 200}`, 'x'));
     // Requests fail while a node is down.
     await Promise.allSettled([...reads, ...writes]);
-    await wait(100);
+    await wait(LOAD_PAUSE_MS);
   }
 }
 
@@ -60,7 +64,7 @@ beforeAll(async () => {
   file.users.ada.password = await hashPassword(PASSWORD, systemRandom);
   const flags = [
     ...['--users-file', folder.write('users.yaml', JSON.stringify(file))],
-    ...['--cluster-key', 'ab'.repeat(32), '--replicas', '2'],
+    ...['--cluster-key', 'ab'.repeat(32), '--replicas', '2', '--failure-timeout', FAILURE_TIMEOUT],
     ...['--initial-cluster-version', `${SUPPORTED_VERSIONS.lowest}`],
     ...['--remote', 'west=ws://127.0.0.1:1', '--remote', 'south=ws://127.0.0.1:1'],
     ...['--memory', '128mb', '--max-value', '16mb', '--quota', '3=4mb:noeviction'],
@@ -561,9 +565,12 @@ it('lets a reader read, and nothing else', async () => {
 });
 
 it('needs no login on a node without authentication', async () => {
+  // No later test needs the cluster.
+  await tab.page.close();
+  isLoading = false;
+  await cluster.stop();
   const server = await startServer({ flags: ['--partitioner', 'range'] });
   standalones.push(server);
-  await tab.page.close();
   tab = await ConsoleTab.open(browser, server.httpUrl);
   await tab.see('The cluster is healthy');
   await tab.goTo('cluster');

@@ -60,26 +60,32 @@ test.runIf(hasMountNamespaces).each([
   },
 );
 
-test.runIf(hasMountNamespaces)('while many clients do not read their responses', async () => {
-  const server = await start();
-  const cache = connect(server.url, { timeoutMs: 60_000 });
-  await cache.set('k', Buffer.alloc(100_000));
-  const requests = frameOf(hello(), ...Array.from({ length: 200 }, (_, id) => get(id + 1, 'k')));
-  const sockets: WebSocket[] = [];
-  let peakMib = 0;
-  for (let n = 0; n < 100; n++) {
-    const socket = new WebSocket(`${server.url}${SOCKET_PATH}`, SUBPROTOCOL).on('error', () => {});
-    sockets.push(socket);
-    await new Promise((resolve) => socket.once('open', resolve));
-    socket.pause();
-    socket.send(requests);
-    expect(await cache.get('k')).toHaveLength(100_000);
-    peakMib = Math.max(peakMib, anonymousMib(server));
-  }
-  for (const socket of sockets) socket.terminate();
-  await cache.close();
-  expect(peakMib).toBeLessThan(LIMIT_MIB);
-});
+test.runIf(hasMountNamespaces)(
+  'while many clients do not read their responses @nightly',
+  async () => {
+    const server = await start();
+    const cache = connect(server.url, { timeoutMs: 60_000 });
+    await cache.set('k', Buffer.alloc(100_000));
+    const requests = frameOf(hello(), ...Array.from({ length: 200 }, (_, id) => get(id + 1, 'k')));
+    const sockets: WebSocket[] = [];
+    let peakMib = 0;
+    for (let n = 0; n < 100; n++) {
+      const socket = new WebSocket(`${server.url}${SOCKET_PATH}`, SUBPROTOCOL).on(
+        'error',
+        () => {},
+      );
+      sockets.push(socket);
+      await new Promise((resolve) => socket.once('open', resolve));
+      socket.pause();
+      socket.send(requests);
+      expect(await cache.get('k')).toHaveLength(100_000);
+      peakMib = Math.max(peakMib, anonymousMib(server));
+    }
+    for (const socket of sockets) socket.terminate();
+    await cache.close();
+    expect(peakMib).toBeLessThan(LIMIT_MIB);
+  },
+);
 
 /** Each opens a connection that does not read, and gives the function that asks for `k` often. */
 const NOT_READING: Record<string, (server: TestServer) => Promise<() => void>> = {

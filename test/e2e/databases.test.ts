@@ -7,7 +7,7 @@ import { createConnection } from 'node:net';
 import { join } from 'node:path';
 import { beforeAll, beforeEach, expect, it, onTestFinished } from 'vitest';
 import { messageOf } from '../../src/base/errors.js';
-import { type Client, type ClientOptions, connect } from '../../src/client/index.js';
+import type { Client, ClientOptions } from '../../src/client/index.js';
 import type { StatusDocument } from '../../src/protocol/http/clusterDocuments.js';
 import { openClient } from '../support/openClient.js';
 import type { RespClient } from '../support/respClient.js';
@@ -17,6 +17,7 @@ import { waitFor } from '../support/waitFor.js';
 import { orlop } from './support/cli.js';
 import { NO_FAULTS, SHARDED } from './support/cluster.js';
 import { GrpcClient } from './support/grpcClient.js';
+import { connect } from './support/patientClient.js';
 import { keyOf, SecretFolder, usersFile } from './support/security.js';
 import { RPC_PORT_FLAGS, type TestServer } from './support/server.js';
 import { TestCluster } from './support/testCluster.js';
@@ -177,7 +178,7 @@ it('watches and near caches follow their own database', async () => {
   await expect.poll(() => near.get('key:0')).toBe('new');
 });
 
-it('a backup has all databases', async () => {
+it('a backup has all databases @nightly', async () => {
   const [file, client] = [join(tempDir(), 'backup.orlop'), open(1)];
   await waitFor(() => client.call('HSET', 'hash', 'field', 'value'));
   await waitFor(async () => expect((await cli('backup', file, '--cluster')).code).toBe(0));

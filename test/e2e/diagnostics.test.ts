@@ -14,6 +14,7 @@ import { apiKeyId, hashApiKey } from '../../src/security/credentialHashing.js';
 import { listenInTest } from '../support/listen.js';
 import { waitFor } from '../support/waitFor.js';
 import { orlop } from './support/cli.js';
+import { LATE_FAULTS } from './support/cluster.js';
 import { keyOf, request, SecretFolder, usersFile } from './support/security.js';
 import type { TestServer } from './support/server.js';
 import { startTemporaryServer } from './support/temporaryServer.js';
@@ -34,6 +35,7 @@ const folder = new SecretFolder();
 const usersPath = folder.write('users.yaml', usersFile(USERS, ROLES));
 const cluster = await TestCluster.prepare(
   (_, n) => [
+    ...LATE_FAULTS,
     ...['--name', `n${n}`, '--zone', `z${n}`, '--users-file', usersPath],
     ...['--cluster-key', CLUSTER_KEY, '--replicas', '2', '--slowlog-threshold', '0ms'],
   ],

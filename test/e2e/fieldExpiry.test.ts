@@ -2,7 +2,6 @@
 
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import { connect as connectNative } from '../../src/client/index.js';
 import { WrongTypeError } from '../../src/protocol/errors.js';
 import type { KeyPage } from '../../src/protocol/http/diagnostics.js';
 import { jsonElements } from '../../src/protocol/packed.js';
@@ -14,6 +13,7 @@ import { useTempDir } from '../support/tempDir.js';
 import { orlop } from './support/cli.js';
 import { SHARDED } from './support/cluster.js';
 import { fetchJson } from './support/documents.js';
+import { connect as connectNative } from './support/patientClient.js';
 import { get, RawSocket } from './support/rawSocket.js';
 import type { TestServer } from './support/server.js';
 import { startTemporaryServer } from './support/temporaryServer.js';

@@ -180,13 +180,12 @@ describe.each(SLOW_SUITE_LISTENERS)('HTTP ($name)', ({ flags }) => {
   });
 
   it('expires values', async () => {
-    await send(server, '/v1/keys/brief?ttl=10s', { method: 'PUT', body: 'x' });
+    await send(server, '/v1/keys/brief?ttl=1h', { method: 'PUT', body: 'x' });
     const ttlMs = Number((await send(server, '/v1/keys/brief')).headers['orlop-ttl-ms']);
-    expect(ttlMs).toBeGreaterThan(5000);
-    expect(ttlMs).toBeLessThanOrEqual(10_000);
+    expect(ttlMs).toBeGreaterThan(3_000_000);
+    expect(ttlMs).toBeLessThanOrEqual(3_600_000);
     await send(server, '/v1/keys/brief?ttl=40ms', { method: 'PUT', body: 'x' });
-    await new Promise((resolve) => setTimeout(resolve, 80));
-    expect((await send(server, '/v1/keys/brief')).status).toBe(404);
+    await expect.poll(async () => (await send(server, '/v1/keys/brief')).status).toBe(404);
     for (const query of ['ttl=soon', 'ttl=0', 'ttl=-1', 'ttl=99999d', 'tll=10s']) {
       const reply = await send(server, `/v1/keys/brief?${query}`, { method: 'PUT', body: 'x' });
       expect([query, reply.status, errorCode(reply)]).toEqual([query, 400, 'BAD_REQUEST']);
@@ -484,7 +483,8 @@ it('replies to the pipelined requests of a client that has ended its side', asyn
 });
 
 it('shutdown is not delayed by a pipelining client that left without reading', async () => {
-  const flags = ['--max-value', '8mb', '--drain-timeout', '20s'];
+  // The test would time out before the drain does.
+  const flags = ['--max-value', '8mb', '--drain-timeout', '1h'];
   const server = await startServer({ flags });
   const body = Buffer.alloc(8_000_000, 'x');
   const { headers } = await fetch(`${server.httpUrl}/v1/keys/large`, { method: 'PUT', body });
@@ -496,7 +496,5 @@ it('shutdown is not delayed by a pipelining client that left without reading', a
   socket.write('GET /v1/keys/large HTTP/1.1\r\nhost: 127.0.0.1\r\n\r\n'.repeat(2));
   await new Promise((resolve) => setTimeout(resolve, 500));
   socket.destroy();
-  const startMs = performance.now();
-  await server.stop();
-  expect(performance.now() - startMs).toBeLessThan(10_000);
+  expect(await server.stop()).toEqual({ code: 0, signal: null });
 });

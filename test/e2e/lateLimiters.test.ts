@@ -7,7 +7,7 @@ import { startTestNode } from '../../src/testing/index.js';
 async function limiters(): Promise<() => RateLimitStore> {
   const node = await startTestNode();
   onTestFinished(node.close);
-  const client = node.connect();
+  const client = node.connect({ timeoutMs: 60_000 });
   return () => {
     const store = new RateLimitStore(client);
     store.init({ windowMs: 900_000, limit: 5 });

@@ -43,7 +43,7 @@ describe('the log of a node', () => {
     const lines = loggedLines(server.output());
     expect(lines.join()).toContain(`"msg":"${message}"`);
     expect(jsonLines(readFileSync(file, 'utf8'))).toEqual(lines);
-    expect(loki.lines.sort()).toEqual([...lines].sort());
+    await expect.poll(() => loki.lines.toSorted()).toEqual(lines.toSorted());
     await expect.poll(() => syslog.lines).toEqual(lines);
     expect(loki.requests[0]?.authorization).toBe('Bearer hunter2');
     expect(server.output()).not.toContain('hunter2');

@@ -150,7 +150,7 @@ describe('the file output', () => {
   });
 });
 
-/** Logs 300 lines of 10 kB, prints the dropped count to stderr, and goes on until stdin ends. */
+/** Logs 300 lines of 10 kB, prints the dropped count to stderr, and again for each input. */
 const FLOOD = `
   const load = (path) => import(${JSON.stringify(packageFile('dist', 'src'))} + path);
   const { systemTimers, sleep } = await load('/base/timers.js');
@@ -159,18 +159,21 @@ const FLOOD = `
   const logging = await NodeLogging.open(config, 'a', systemTimers);
   for (let index = 0; index < 300; index++) logging.log.info({ index }, 'x'.repeat(10_000));
   await sleep(systemTimers, 200);
-  console.error(logging.droppedLines()[0][1]);
-  process.stdin.resume();`;
+  const dropped = () => logging.droppedLines()[0][1];
+  while (dropped() === 0) await sleep(systemTimers, 50);
+  console.error(dropped());
+  process.stdin.on('data', () => console.error(dropped()));`;
 
 async function flood(flags: Flags, wrapper: readonly string[] = []) {
   const node = [process.execPath, '--input-type=module', '--eval', FLOOD, JSON.stringify(flags)];
   const [file = '', ...args] = [...wrapper, ...node];
   const child = spawn(file, args);
   onTestFinished(() => void child.kill('SIGKILL'));
-  const dropped = Number(String(await once(child.stderr, 'data')));
-  expect(dropped).toBeGreaterThan(0);
+  await once(child.stderr, 'data');
   const expectRest = async (read: () => string): Promise<void> => {
     await expect.poll(() => read().endsWith('"log output recovered"}\n')).toBe(true);
+    child.stdin.write('\n');
+    const dropped = Number(String(await once(child.stderr, 'data')));
     expect(indexesIn(read().split('\n'))).toHaveLength(300 - dropped);
   };
   return { child, expectRest };

@@ -4,6 +4,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { seededRandom } from '../../src/base/random.js';
 import { STATUS } from '../../src/protocol/status.js';
 import { OP_GET, OP_PING, OP_SET } from '../../src/protocol/wire.js';
+import { waitFor } from '../support/waitFor.js';
 import { CanaryClient } from './support/canaryClient.js';
 import { LISTENERS } from './support/listeners.js';
 import { frameOf, get, hello, RawSocket, set, webSocketHeader } from './support/rawSocket.js';
@@ -71,8 +72,8 @@ describe.each(LISTENERS)('malformed frames ($name)', ({ flags }) => {
     canary = await CanaryClient.start(server.url);
   });
   afterAll(async () => {
+    await waitFor(() => expect(canary.served).toBeGreaterThan(10));
     await canary.stop();
-    expect(canary.served).toBeGreaterThan(10);
     expect(await server.stop()).toEqual({ code: 0, signal: null });
   });
 

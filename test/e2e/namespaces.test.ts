@@ -8,7 +8,7 @@ import { startTestNode } from '../../src/testing/index.js';
 const MINUTE_MS = 60_000;
 
 const node = await startTestNode();
-const cache = node.connect();
+const cache = node.connect({ timeoutMs: 60_000 });
 afterEach(node.reset);
 afterEach(() => void vi.useRealTimers());
 afterAll(node.close);
@@ -105,7 +105,7 @@ describe('the defaults of getOrSet', () => {
 it('a namespace for each user is freed, and its group keeps its counts', async () => {
   setFlagsFromString('--expose-gc');
   const gc: () => void = runInNewContext('gc');
-  const client = node.connect();
+  const client = node.connect({ timeoutMs: 60_000 });
   const open = (id: number) => client.namespace('user').namespace(`${id}`, { nearCache: true });
   const ids = Array.from({ length: 1100 }, (_, id) => id);
   const caches = ids.map((id) => new WeakRef(open(id).nearCache as object));

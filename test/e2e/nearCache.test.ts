@@ -4,9 +4,9 @@ import {
   type Client,
   type ClientOptions,
   ClosedError,
-  connect,
   SerializerMismatchError,
 } from '../../src/client/index.js';
+import { connect } from './support/patientClient.js';
 import { PortForwarder } from './support/portForwarder.js';
 import { keyOf, SecretFolder, usersFile } from './support/security.js';
 import { startServer, type TestServer } from './support/server.js';

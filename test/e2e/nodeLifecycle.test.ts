@@ -1,8 +1,9 @@
 /** Graceful shutdown of a node, and recovery from thread failures. */
 
 import { once } from 'node:events';
-import { connect } from 'node:net';
+import { connect, createServer } from 'node:net';
 import { describe, expect, it, test } from 'vitest';
+import { listenInTest } from '../support/listen.js';
 import { bySet, nightlyAfterFirst } from '../support/sets.js';
 import { CanaryClient } from './support/canaryClient.js';
 import { CONFIGURATIONS, LISTENER_NAMES, LISTENERS } from './support/listeners.js';
@@ -11,8 +12,8 @@ import { startServer, type TestServer } from './support/server.js';
 import { TestCluster } from './support/testCluster.js';
 
 const MIB = 1024 * 1024;
-/** Long enough that an early exit proves the node did not wait for it, even under load. */
-const LONG_DRAIN = ['--drain-timeout', '2m'];
+/** Longer than a test may take, so an exit proves that the node has not waited for it. */
+const LONG_DRAIN = ['--drain-timeout', '1h'];
 const pause = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
 
 /** Tries to connect to a port. Resolves to `connect` or the error code. */
@@ -33,13 +34,12 @@ describe.each(nightlyAfterFirst(CONFIGURATIONS))('shutdown ($name)', ({ flags })
       Array.from({ length: 20 }, () => RawSocket.connect(server.url)),
     );
     for (const socket of sockets) socket.send(set(1, 'last', 'words'), get(2, 'last'));
-    const start = performance.now();
+
     const exit = server.stop(signal);
     for (const socket of sockets) {
       expect(await socket.closed).toEqual({ code: 4503, reason: 'the node is shutting down' });
     }
     expect(await exit).toEqual({ code: 0, signal: null });
-    expect(performance.now() - start).toBeLessThan(30_000);
   });
 
   it('responds to all requests already received', async () => {
@@ -59,7 +59,7 @@ describe.each(nightlyAfterFirst(CONFIGURATIONS))('shutdown ($name)', ({ flags })
 
 describe.each(nightlyAfterFirst(LISTENERS))('draining ($name)', ({ flags }) => {
   it('finishes sending HTTP responses', async () => {
-    const limits = ['--max-value', '16mb', '--memory', '256mb'];
+    const limits = ['--max-value', '16mb', '--memory', '256mb', ...LONG_DRAIN];
     const server = await startServer({ flags: [...flags, ...limits] });
     const body = Buffer.alloc(16 * MIB, 'all of it ');
     const put = await fetch(`${server.httpUrl}/v1/keys/big`, { method: 'PUT', body });
@@ -98,9 +98,9 @@ describe.each(nightlyAfterFirst(LISTENERS))('draining ($name)', ({ flags }) => {
     const socket = await RawSocket.connect(server.url);
     socket.stream.write(Buffer.from([0x82, 0xfe, 0x10, 0, 0, 0, 0, 0, 1]));
     await pause(100);
-    const start = performance.now();
+
     expect(await server.stop()).toEqual({ code: 0, signal: null });
-    expect(performance.now() - start).toBeLessThan(30_000);
+
     half.destroy();
   });
 
@@ -238,9 +238,8 @@ describe('a cluster node', () => {
 
 describe('a port in use', () => {
   it.each(nightlyAfterFirst(LISTENERS))('is named in the error ($name)', async ({ flags }) => {
-    const first = await startServer({ flags: [...flags] });
-    const again = startServer({ flags: [...flags, '--port', String(first.port)] });
-    await expect(again).rejects.toThrow(new RegExp(`cannot listen on 127.0.0.1:${first.port}`));
-    await first.stop();
+    const port = await listenInTest(createServer());
+    const starting = startServer({ flags: [...flags, '--port', String(port)] });
+    await expect(starting).rejects.toThrow(`cannot listen on 127.0.0.1:${port}`);
   });
 });

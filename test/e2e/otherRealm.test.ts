@@ -8,7 +8,7 @@ it('bytes and dates of another realm work as values, keys and expiries', async (
   const { startTestNode } = await import('../../src/testing/index.js');
   const node = await startTestNode();
   onTestFinished(node.close);
-  const cache = node.connect();
+  const cache = node.connect({ timeoutMs: 60_000 });
   const bytes = Buffer.of(255, 1);
   expect(bytes).not.toBeInstanceOf(Uint8Array);
   for (const keys of [cache, cache.namespace('in')]) {

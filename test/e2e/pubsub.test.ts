@@ -7,6 +7,7 @@ import { plainValue, RespClient } from '../support/respClient.js';
 import { bySet } from '../support/sets.js';
 import { waitFor } from '../support/waitFor.js';
 import { orlop } from './support/cli.js';
+import { LATE_FAULTS } from './support/cluster.js';
 import { RawSocket } from './support/rawSocket.js';
 import { respClusterPortOf } from './support/respPorts.js';
 import { keyOf, SecretFolder, untilLogged, usersFile } from './support/security.js';
@@ -32,7 +33,7 @@ function writeUsers(prefix: string): string {
 beforeAll(async () => {
   const limits = ['--max-value', '1mb', '--max-backpressure', '2mb'];
   const flags = [...RESP_PORT, ...limits, '--threads', '2', '--users-file', writeUsers('a:')];
-  const common = ['--cluster-key', 'ab'.repeat(32), '--replicas', '2'];
+  const common = [...LATE_FAULTS, '--cluster-key', 'ab'.repeat(32), '--replicas', '2'];
   const ports = [...RESP_PORT, '--resp-cluster-port', '0'];
   const threadsOf = (name: string): string[] => (name === 'a' ? ['--threads', '2'] : []);
   [server, cluster] = await Promise.all([

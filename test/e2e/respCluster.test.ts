@@ -4,6 +4,7 @@ import { slotOf } from '../../src/base/slot.js';
 import { openClient } from '../support/openClient.js';
 import { encodeCommand, RespClient } from '../support/respClient.js';
 import { waitFor } from '../support/waitFor.js';
+import { LATE_FAULTS } from './support/cluster.js';
 import { fetchMetric } from './support/documents.js';
 import { RESP_PORT_FLAGS, respClusterPortOf, scanAll } from './support/respPorts.js';
 import { TestCluster } from './support/testCluster.js';
@@ -19,7 +20,13 @@ let redirecting: Three;
 
 beforeAll(async () => {
   const limits = ['--max-value', '1mb', '--max-backpressure', '2mb', '--frame-timeout', '1h'];
-  cluster = await TestCluster.start([...RESP_PORT_FLAGS, '--replicas', '2', ...limits]);
+  cluster = await TestCluster.start([
+    ...LATE_FAULTS,
+    ...RESP_PORT_FLAGS,
+    '--replicas',
+    '2',
+    ...limits,
+  ]);
   const connect = (ports: number[]) => Promise.all(ports.map((port) => RespClient.connect(port)));
   await cluster.waitUntilRecovered();
   plain = (await connect(cluster.servers.map(({ respPort }) => respPort))) as Three;

@@ -267,7 +267,7 @@ describe('a connection', () => {
 
   it('is closed if a login, a command or replies stall, but may be idle', async () => {
     const token = 'the-auth-token-0123456789abcdef0123456789';
-    const flags = ['--resp-port', '0', '--frame-timeout', '1s', '--auth-token', token];
+    const flags = ['--resp-port', '0', '--frame-timeout', '8s', '--auth-token', token];
     const node = await startTemporaryServer({ flags });
     const logIn = async (): Promise<RespClient> => {
       const client = await open(2, node);
@@ -405,10 +405,14 @@ describe('a transaction', () => {
 
   it('fails if a watched key expires, unless UNWATCH came first', async () => {
     const [client, unwatching] = [await open(), await open()];
-    await client.pipeline([
+    const watch = [
+      ['UNWATCH'],
       ['SET', 'brief', 1, 'PX', 1000],
       ['WATCH', 'brief'],
-    ]);
+      ['EXISTS', 'brief'],
+    ];
+    // On a stalled node, the key can expire before it is watched.
+    await expect.poll(async () => (await client.pipeline(watch)).map(plainValue)[3]).toBe(1);
     await unwatching.pipeline([['WATCH', 'brief'], ['UNWATCH']]);
     await expect.poll(() => client.call('EXISTS', 'brief')).toBe(0);
     await expectReplies(client, ['MULTI', OK], ['EXEC', '*-1\r\n']);

@@ -15,7 +15,7 @@ const INCREMENT =
 let server: TestServer;
 
 beforeAll(async () => {
-  server = await startServer({ flags: [...RESP, '--threads', '2', '--thread-timeout', '4s'] });
+  server = await startServer({ flags: [...RESP, '--threads', '2', '--thread-timeout', '12s'] });
 });
 
 afterAll(() => server?.stop('SIGKILL'));
@@ -46,7 +46,7 @@ it('keeps the writes before an error, but none of a transaction over its time li
   expect(await client.raw('EVAL', `${write} error('x')`, 0, 1)).toMatch(/^-ERR user_script:1: x/);
   const costly = ['EVAL', `${write} while true do end`, 0, 2];
   const replies = await client.pipeline([['MULTI'], ['SET', 'c', 2], costly, ['EXEC']]);
-  expect(replies.at(-1)?.raw).toContain('time limit (2000 ms');
+  expect(replies.at(-1)?.raw).toContain('time limit (6000 ms');
   expect(await client.call('MGET', 'a', 'b', 'c')).toEqual(['1', '1', null]);
   expect(await client.call('EVAL', INCREMENT, 1, 'a')).toBe(2);
 });

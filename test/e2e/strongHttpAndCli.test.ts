@@ -8,6 +8,7 @@ import { packageFile } from '../../src/base/packageRoot.js';
 import { type Client, connect } from '../../src/client/index.js';
 import { tempDir } from '../support/tempDir.js';
 import { orlop } from './support/cli.js';
+import { NO_IO_THREADS } from './support/cluster.js';
 import { freePorts } from './support/ports.js';
 import { request } from './support/security.js';
 import { plainEnvironment, startServer, type TestServer } from './support/server.js';
@@ -308,7 +309,7 @@ describe('orlop lock', () => {
 
   it('kills the program and its descendants when the lock is lost', async () => {
     const script = 'trap "" TERM; sleep 600 & echo started; wait';
-    const { closed } = await hold(lock('lost', '--ttl', '4s'), script);
+    const { closed } = await hold(lock('lost', '--ttl', '15s'), script);
     await client.strong.del('lost');
     expect(await closed).toMatchObject({ code: 76 });
   });
@@ -317,7 +318,7 @@ describe('orlop lock', () => {
     // `timeout` moves to a process group of its own, and `setsid` to a session.
     const children = process.platform === 'linux' ? '(timeout 600 sleep 600 &); setsid' : '';
     const script = `trap "" TERM; sleep 600 & ${children} sleep 600 & sleep 0.2; echo up; wait`;
-    const { child, closed } = await hold(lock('killed', '--ttl', '10s'), script);
+    const { child, closed } = await hold(lock('killed', '--ttl', '15s'), script);
     child.kill('SIGKILL');
     expect(await closed).toEqual({ code: null, output: 'up\n' });
   });
@@ -325,7 +326,7 @@ describe('orlop lock', () => {
   it('has the program killed when it is paused for longer than the lease', async () => {
     const fifo = join(tempDir(), 'fifo');
     const script = `mkfifo '${fifo}'; echo up; exec sleep 600 > '${fifo}'`;
-    const { child, closed } = await hold(lock('paused', '--ttl', '3s'), script);
+    const { child, closed } = await hold(lock('paused', '--ttl', '12s'), script);
     const output = await open(fifo);
     child.kill('SIGSTOP');
     // The pipe ends with the program.
@@ -335,9 +336,9 @@ describe('orlop lock', () => {
   });
 
   it('ends the program with SIGTERM when the only node is gone', async () => {
-    const other = await startServer();
+    const other = await startServer({ flags: NO_IO_THREADS });
     const script = 'trap "echo terminated; exit 0" TERM; echo started; sleep 600 & wait';
-    const { closed } = await hold(lock('job', '--ttl', '10s'), script, other.url);
+    const { closed } = await hold(lock('job', '--ttl', '20s'), script, other.url);
     await other.stop('SIGKILL');
     const output = expect.stringMatching(/terminated\n.*not renewed/);
     expect(await closed).toEqual({ code: 76, output });

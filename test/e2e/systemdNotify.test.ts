@@ -1,6 +1,7 @@
 import { existsSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
 import { commandSender } from '../../src/node/serviceNotifier.js';
+import { NO_FAULTS } from './support/cluster.js';
 import { openNotifySocket } from './support/notifySocket.js';
 import { startTemporaryServer } from './support/temporaryServer.js';
 import { TestCluster } from './support/testCluster.js';
@@ -9,7 +10,7 @@ describe.runIf(existsSync('/usr/bin/systemd-notify'))('systemd notification', ()
   it('is ready before its cluster forms, and reports each state until it stops', async () => {
     const socket = await openNotifySocket();
     const environment = { NOTIFY_SOCKET: socket.path, WATCHDOG_USEC: '200000' };
-    const cluster = await TestCluster.prepare([], 2, {
+    const cluster = await TestCluster.prepare(NO_FAULTS, 2, {
       environment: (name) => (name === 'a' ? environment : {}),
     });
     const first = await cluster.launch(0);

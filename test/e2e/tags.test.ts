@@ -2,7 +2,7 @@
 import { randomUUID } from 'node:crypto';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
-import { type Client, connect, type Loader, type Namespace } from '../../src/client/index.js';
+import type { Client, Loader, Namespace } from '../../src/client/index.js';
 import type { StatsDocument } from '../../src/metrics/stats.js';
 import { encodeLevel } from '../../src/protocol/consistencyLevel.js';
 import { STATUS } from '../../src/protocol/status.js';
@@ -19,6 +19,7 @@ import { orlop } from './support/cli.js';
 import { NO_FAULTS, SHARDED } from './support/cluster.js';
 import { GrpcClient } from './support/grpcClient.js';
 import { runInvalidationWorkload } from './support/invalidationWorkload.js';
+import { connect } from './support/patientClient.js';
 import { get, RawSocket } from './support/rawSocket.js';
 import { keyOf, SecretFolder, usersFile } from './support/security.js';
 import { RPC_PORT_FLAGS, startServer } from './support/server.js';

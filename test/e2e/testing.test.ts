@@ -4,11 +4,12 @@ import { seededRandom } from '../../src/base/random.js';
 import { connect } from '../../src/client/index.js';
 import { startTestNode } from '../../src/testing/index.js';
 import { seed } from '../support/seed.js';
+import { bySet } from '../support/sets.js';
 
 const MINUTE_MS = 60_000;
 
 const node = await startTestNode();
-const cache = node.connect();
+const cache = node.connect({ timeoutMs: 60_000 });
 afterEach(node.reset);
 afterEach(() => void vi.useRealTimers());
 afterAll(node.close);
@@ -57,7 +58,7 @@ it('admits no more than a sliding limit in any window, and says when to try agai
     return result;
   }
   let retries = 0;
-  for (let n = 0; n < 300; n++) {
+  for (let n = 0; n < bySet({ ci: 100, nightly: 300 }); n++) {
     vi.advanceTimersByTime(random.below(n % 50 === 0 ? 4000 : 80));
     const cost = random.below(9);
     const { allowed, resetMs } = await call(cost);

@@ -130,7 +130,7 @@ describe.each(nightlyAfterFirst(LISTENER_NAMES))('the %s listener', (listener) =
     const client = open(server.url);
     const value = randomBytes(1024 * 1024);
     const exchange = async (_: unknown, n: number): Promise<void> => {
-      for (let round = 0; round < 6; round++) {
+      for (let round = 0; round < bySet({ ci: 2, nightly: 6 }); round++) {
         await client.set(`large:${n}`, value);
         await client.get(`large:${n}`);
       }

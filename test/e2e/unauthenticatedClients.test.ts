@@ -1,7 +1,6 @@
 /** Limits on the memory, file descriptors and time that unauthenticated clients can consume. */
 import { readdirSync } from 'node:fs';
 import { connect, type Socket } from 'node:net';
-import { setTimeout as pause } from 'node:timers/promises';
 import { afterEach, describe, expect, it } from 'vitest';
 import { LISTENERS } from './support/listeners.js';
 import { get, RawSocket, webSocketHeader } from './support/rawSocket.js';
@@ -51,8 +50,7 @@ describe.each(LISTENERS.slice(0, 3))('unauthenticated clients ($name)', ({ flags
     expect(output()).toContain('raise ulimit -n');
     const authenticated = await RawSocket.connect(url, TOKEN);
     const sockets = repeat(400, () => silentSocket(port));
-    await pause(1000);
-    expect(sockets.filter(({ closed }) => closed).length).toBeGreaterThan(100);
+    await expect.poll(() => sockets.filter(({ closed }) => closed).length).toBeGreaterThan(100);
     expect(readdirSync(`/proc/${pid}/fd`).length).toBeLessThan(290);
     expect((await authenticated.request(get(1, 'k'))).status).toBe(1);
     for (const socket of sockets) socket.destroy();

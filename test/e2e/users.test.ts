@@ -4,7 +4,6 @@ import { readFileSync, statSync } from 'node:fs';
 import { type ClientRequest, request as httpRequest } from 'node:http';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
-import { connect } from '../../src/client/index.js';
 import { passwordToken } from '../../src/protocol/hello.js';
 import { STATUS } from '../../src/protocol/status.js';
 import { CLOSE_GOING_AWAY, OP_CLEAR, SUBPROTOCOL } from '../../src/protocol/wire.js';
@@ -21,6 +20,7 @@ import {
 import { orlop } from './support/cli.js';
 import { tryLink } from './support/keyedLink.js';
 import { LISTENER_NAMES } from './support/listeners.js';
+import { connect } from './support/patientClient.js';
 import { get, hello, RawSocket, set } from './support/rawSocket.js';
 import {
   auditLines,

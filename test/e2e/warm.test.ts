@@ -2,9 +2,10 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
-import { type Client, connect } from '../../src/client/index.js';
+import type { Client } from '../../src/client/index.js';
 import { type CliResult, orlop } from './support/cli.js';
 import { NO_FAULTS } from './support/cluster.js';
+import { connect } from './support/patientClient.js';
 import { keyOf, SecretFolder } from './support/security.js';
 import { startServer, type TestServer } from './support/server.js';
 import { TestCluster } from './support/testCluster.js';
@@ -48,7 +49,7 @@ afterAll(async () => {
 
 function warm(from: string, ...flags: string[]): Promise<CliResult> {
   const variables = { ORLOP_AUTH_TOKEN: TOKEN, ORLOP_URL: server.url };
-  return orlop(['warm', '--from', from, ...flags], { variables });
+  return orlop(['warm', '--timeout', '60s', '--from', from, ...flags], { variables });
 }
 
 describe.each([

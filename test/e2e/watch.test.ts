@@ -21,6 +21,7 @@ import { bySet } from '../support/sets.js';
 import { upTo } from '../support/stores.js';
 import { orlop } from './support/cli.js';
 import { PortForwarder } from './support/portForwarder.js';
+import { freePort } from './support/ports.js';
 import { type DecodedResponse, RawSocket } from './support/rawSocket.js';
 import { keyOf, SecretFolder, untilLogged, usersFile } from './support/security.js';
 import { startServer, type TestServer } from './support/server.js';
@@ -152,7 +153,8 @@ it('resumes after a reconnect without a gap, or resets if it missed too much', a
   cleanups.push(() => link.close());
   const host = '127.0.0.1';
   const open = (port: number) => link.forwardTcp({ host, port }, { host, port: server.port });
-  const port = await open(0);
+  // Another connection could take an ephemeral port while the link is closed.
+  const port = await open(await freePort());
   const writer = clientOf(server.url);
   const { lines, until } = await collect(clientOf(`ws://${host}:${port}`), 'r:');
   await writer.set('r:before', 0);
@@ -264,7 +266,7 @@ it('ends a watch when the firewall begins to deny it', async () => {
 it('prints changes with orlop watch', async () => {
   const writer = clientOf(server.url);
   const variables = { ORLOP_URL: server.url, ORLOP_AUTH_TOKEN: BOB.token };
-  const args = ['watch', '--prefix', 'c:', '--count', '1'];
+  const args = ['watch', '--prefix', 'c:', '--count', '1', '--timeout', '60s'];
   const timer = setInterval(() => writer.set('c:\n', 0).catch(() => undefined), 20);
   cleanups.push(() => clearInterval(timer));
   const [text, json] = await Promise.all([

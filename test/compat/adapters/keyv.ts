@@ -17,10 +17,19 @@ import { type Deployment, keysOf } from './deployment.js';
 const { describe, expect, it } = vitest;
 const HOUR_MS = 3_600_000;
 
+/** These tests of the suite read a value within its TTL of one to three seconds. */
+const TIMED = [
+  '.set(key, value, ttl) sets a value that expires',
+  '.get([keys]) should return array values',
+  '.get([keys]) should return array values with undefined',
+];
+
 export function describeKeyvSuite(deployment: Deployment): void {
   // At `all`, because the suite lists keys right after it writes them.
   const store = (): KeyvOrlop => new KeyvOrlop(deployment.everywhere);
-  const runner = vitest as unknown as Parameters<typeof keyvApiTests>[0];
+  const marked = (title: string, test: vitest.TestFunction): void =>
+    it(TIMED.includes(title) ? `${title} @nightly` : title, test);
+  const runner = { ...vitest, it: marked } as unknown as Parameters<typeof keyvApiTests>[0];
   // The parts of the default suite, and the optional one. Apart, each runs only its own hooks.
   const parts = { keyvApiTests, keyvValueTests, keyvNamespaceTest, keyvIteratorTests };
   for (const [name, part] of Object.entries(parts)) {

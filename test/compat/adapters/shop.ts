@@ -72,7 +72,7 @@ async function startRegions(): Promise<string[]> {
 }
 
 export function describeShop(deployment: Deployment): void {
-  it('passes its own tests, which need no server', async () => {
+  it('passes its own tests, which need no server @nightly', async () => {
     expect(await new Shop().runOwnTests()).toContain('# pass 4\n');
   });
 

@@ -12,6 +12,7 @@ import { STATUS } from '../../../src/protocol/status.js';
 import { FLAG_VERSION, OP_HELLO, OP_MERGE, SUBPROTOCOL } from '../../../src/protocol/wire.js';
 import { PEER_LINK_HEADER } from '../../../src/security/remoteEndpoint.js';
 import { tempDir } from '../../support/tempDir.js';
+import { NO_FAULTS } from '../support/cluster.js';
 import { tryLink } from '../support/keyedLink.js';
 import { SLOW_SUITE_LISTENERS } from '../support/listeners.js';
 import { startProxiedCluster } from '../support/proxiedCluster.js';
@@ -46,7 +47,12 @@ it.each(SLOW_SUITE_LISTENERS)(
   'peer traffic is TLS 1.3, and cannot be read, forged or replayed: $name',
   async ({ flags }) => {
     const { key, text, path } = keyFile();
-    const { cluster, proxy } = await startProxiedCluster(['--cluster-key-file', path, ...flags]);
+    const { cluster, proxy } = await startProxiedCluster([
+      ...NO_FAULTS,
+      '--cluster-key-file',
+      path,
+      ...flags,
+    ]);
     await generateTraffic(cluster);
     const { servers } = cluster;
     // The proxy accepts a connection even if the node behind it does not.

@@ -6,6 +6,7 @@ import { seededRandom } from '../../../src/base/random.js';
 import type { TypedValue } from '../../../src/protocol/typedValue.js';
 import { plainValue } from '../../support/respClient.js';
 import { replayLine, seed } from '../../support/seed.js';
+import { bySet } from '../../support/sets.js';
 import { waitFor } from '../../support/waitFor.js';
 import { keyOf, untilLogged } from '../support/security.js';
 import type { TestServer } from '../support/server.js';
@@ -342,7 +343,9 @@ describe.each(WITH_RESP)('$name', (adapter) => {
   });
 });
 
-describe.each(['one', 'quorum', 'all'] as const)('keys of any length and number at %s', (level) => {
+const LEVELS = bySet<Consistency[]>({ ci: ['one', 'quorum'], nightly: ['one', 'quorum', 'all'] });
+
+describe.each(LEVELS)('keys of any length and number at %s', (level) => {
   const replay = replayLine('test/e2e/conformance/protocols.test.ts');
   const random = seededRandom(seed);
   let draws = 0;

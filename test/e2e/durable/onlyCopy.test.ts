@@ -19,11 +19,11 @@ it('it neither resigns nor is replaced, and forget says what it gives up', async
 
   await cluster.at(owner).stop('SIGTERM');
   await sleep(3_000);
-  const { health, nodes } = await statusAt(other);
+  await expect
+    .poll(async () => (await statusAt(other)).health.issues.join())
+    .toContain(`durable databases wait for ${id}, which may have the only`);
+  const { nodes } = await statusAt(other);
   expect(nodes.find((node) => node.id === id)?.role).toBe('owner');
-  expect(health.issues.join()).toContain(
-    `durable databases wait for ${id}, which may have the only`,
-  );
   expect(await forget()).toMatchObject({
     code: 4,
     stderr: expect.stringContaining(`removing ${id} gives up the acknowledged writes`),

@@ -1,9 +1,11 @@
 import { expect, it, onTestFinished } from 'vitest';
 import { RespClient } from '../../support/respClient.js';
+import { bySet } from '../../support/sets.js';
 import { upTo } from '../../support/stores.js';
 import { tempDir } from '../../support/tempDir.js';
 import { startServer } from '../support/server.js';
 
+const JOBS = bySet({ ci: 600, nightly: 2000 });
 const ADD_JOB = `
   local id = redis.call('incr', 'last')
   redis.call('set', 'job:' .. id, ARGV[1])
@@ -27,7 +29,7 @@ it('a kill loses no acknowledged job or move of a durable database, and tears no
     ...upTo(6).map(() => repeat('added', 'EVAL', ADD_JOB, '0', 'x'.repeat(100))),
     ...upTo(2).map(() => repeat('moved', 'BLMOVE', 'waiting', 'active', 'LEFT', 'RIGHT', '0')),
   ]);
-  await expect.poll(() => acknowledged.added).toBeGreaterThan(2000);
+  await expect.poll(() => acknowledged.added).toBeGreaterThan(JOBS);
   await server.stop('SIGKILL');
   await clients;
 

@@ -4,7 +4,7 @@ import { beforeEach, describe, expect, it } from 'vitest';
 import { tempDir } from '../../support/tempDir.js';
 import { goldenPath } from '../../unit/formats/support/golden.js';
 import { GOLDEN_ITEMS, GOLDEN_KEY } from '../../unit/persistence/support/goldenLogs.js';
-import { orlop } from '../support/cli.js';
+import { orlopInProcess as orlop } from '../support/inProcessCli.js';
 import { keyFlags } from '../support/keyFile.js';
 
 let folder = '';

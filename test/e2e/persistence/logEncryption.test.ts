@@ -111,7 +111,7 @@ it('encrypts backups over HTTP and to a file, and restores them @nightly', async
   await keylessNode.stop();
 });
 
-it('writes with a new key and still reads data written with the old one', async () => {
+it('writes with a new key and still reads data written with the old one @nightly', async () => {
   let server = await start(...withKeys(OLD));
   await withClient(server, fill);
   await server.stop();

@@ -11,7 +11,7 @@ import { openClient } from '../../support/openClient.js';
 import { bySet } from '../../support/sets.js';
 import { upTo } from '../../support/stores.js';
 import { tempDir, useTempDir } from '../../support/tempDir.js';
-import { fetchView } from '../support/cluster.js';
+import { fetchView, NO_IO_THREADS } from '../support/cluster.js';
 import { RawSocket, set } from '../support/rawSocket.js';
 import { startServer, type TestServer } from '../support/server.js';
 import { startTemporaryServer } from '../support/temporaryServer.js';
@@ -56,7 +56,7 @@ async function writeUntilRejected(
 }
 
 it('a sync that hangs fails the writes until it returns', async () => {
-  const server = await startFaulty('fdatasync:delay_enter=10000000:when=12', '--fsync', 'always');
+  const server = await startFaulty('fdatasync:delay_enter=20000000:when=12', '--fsync', 'always');
   expect(await writeUntilRejected(server)).toMatchObject({ error: 'DISK_FAILED' });
   const put = () => http(server, '/v1/keys/other', { method: 'PUT', body: 'v' });
   const [rejected, ready, metrics, status] = await Promise.all([
@@ -69,7 +69,7 @@ it('a sync that hangs fails the writes until it returns', async () => {
   expect(metrics.body).toMatch(/^orlop_log_state\{state="hung"\} 1$/m);
   expect(status.body).toContain(`the disk of ${temp.dataDir} does not respond`);
   expect((await http(server, '/v1/keys/other')).status).toBe(404);
-  await expect.poll(async () => (await put()).status, { interval: 500, timeout: 30_000 }).toBe(204);
+  await expect.poll(async () => (await put()).status, { interval: 500 }).toBe(204);
   await stopNode(server);
 });
 
@@ -157,7 +157,7 @@ describe('a full disk', () => {
     expect((await http(server, '/v1/stats')).json().log.state).toBe('running');
     expect(server.output()).toMatch(/"msg":"log disk has space again; accepting writes"/);
     await stopNode(server);
-    const again = await startServer({ flags: ['--data-dir', temp.dataDir] });
+    const again = await startServer({ flags: [...NO_IO_THREADS, '--data-dir', temp.dataDir] });
     expect((await http(again, '/v1/keys/key')).body).toBe('1000');
     await again.stop();
   });
@@ -206,7 +206,7 @@ describe('a full disk', () => {
     await expect.poll(() => readdirSync(temp.dataDir).join()).not.toContain('.orlop');
     process.kill((await http(server, '/v1/stats')).json().server.pid, 'SIGKILL');
     await server.exited;
-    const again = await startServer({ flags: ['--data-dir', temp.dataDir] });
+    const again = await startServer({ flags: [...NO_IO_THREADS, '--data-dir', temp.dataDir] });
     expect((await http(again, '/v1/keys/key')).status).toBe(404);
     await again.stop();
   });
@@ -258,17 +258,21 @@ describe('a slow disk', () => {
     const server = await startFaulty('fdatasync:delay_enter=400000', '--fsync', 'always');
     const sockets = await Promise.all([1, 2, 3].map(() => RawSocket.connect(server.url)));
     const [reader, ...writers] = sockets as [RawSocket, ...RawSocket[]];
-    const startMs = performance.now();
-    const slow = writers.map((socket, n) => socket.request(set(1, `key ${n}`, 'v')));
     const waits: number[] = [];
-    for (let n = 0; n < 20; n++) {
-      const sentMs = performance.now();
-      await reader.request({ id: n, opcode: OP_GET, key: 'none' });
-      waits.push(performance.now() - sentMs);
-    }
-    for (const response of await Promise.all(slow)) expect(response.status).toBe(0);
-    expect(performance.now() - startMs).toBeGreaterThan(400);
-    expect(waits.sort((a, b) => a - b)[10]).toBeLessThan(200);
+    const isOvertakenByReads = async (): Promise<boolean> => {
+      const startMs = performance.now();
+      const writes = writers.map((socket, n) => socket.request(set(1, `key ${n}`, 'v')));
+      let isAnswered = false;
+      void Promise.race(writes).then(() => (isAnswered = true));
+      for (const id of upTo(10)) await reader.request({ id, opcode: OP_GET, key: 'none' });
+      const isOvertaken = !isAnswered;
+      for (const response of await Promise.all(writes)) expect(response.status).toBe(0);
+      waits.push(performance.now() - startMs);
+      return isOvertaken;
+    };
+    // A stall can hold the reads back, but reads that wait for the disk would never overtake.
+    await expect.poll(isOvertakenByReads).toBe(true);
+    expect(Math.min(...waits)).toBeGreaterThan(400);
     for (const socket of sockets) socket.socket.terminate();
     await stopNode(server);
   });

@@ -6,6 +6,7 @@ import { type Client, connect } from '../../../src/client/index.js';
 import { BackupReader } from '../../../src/persistence/backup/backupReader.js';
 import { DataKeys, NO_KEYS } from '../../../src/persistence/disk/encryption.js';
 import { readRaftFile } from '../../../src/strong/storage.js';
+import { bySet } from '../../support/sets.js';
 import { useTempDir } from '../../support/tempDir.js';
 import { orlop } from '../support/cli.js';
 import { keyFlags } from '../support/keyFile.js';
@@ -20,12 +21,16 @@ const HOUR_MS = 3_600_000;
 const KEYS = Array.from({ length: 400 }, (_, n) => `known key ${n}`);
 const valueFor = (key: string): string => `known value of ${key}`.padEnd(3_000, '.');
 
+/** Strong keys are served by the main thread. */
+const THREADS = ['--threads', bySet({ ci: '0', nightly: '1' })];
+
 const temp = useTempDir();
 
-const start = (...flags: string[]): Promise<TestServer> => startTemporaryServer({ flags });
+const start = (...flags: string[]): Promise<TestServer> =>
+  startTemporaryServer({ flags: [...THREADS, ...flags] });
 
 function connectTo({ url }: TestServer, token?: string): Client {
-  const client = connect(url, { token, timeoutMs: 20_000 });
+  const client = connect(url, { token, timeoutMs: 60_000 });
   onTestFinished(() => client.close());
   return client;
 }

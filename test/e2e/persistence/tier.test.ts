@@ -14,13 +14,14 @@ import { startServer, type TestServer } from '../support/server.js';
 import { withClient } from '../support/withClient.js';
 
 /** Two thirds of the keys do not fit in memory. */
-const KEYS = 24_000;
-const MEMORY = ['--memory', '32mb', '--max-value', '1mb', '--data-file-size', '4mb'];
+const KEYS = bySet({ quick: 24_000, ci: 12_000, nightly: 24_000 });
+const MEMORY_MB = (32 * KEYS) / 24_000;
+const MEMORY = ['--memory', `${MEMORY_MB}mb`, '--max-value', '1mb', '--data-file-size', '4mb'];
 
 const temp = useTempDir();
 let server: TestServer;
 afterEach(async () => {
-  await server.stop('SIGKILL');
+  await server?.stop('SIGKILL');
 });
 
 const start = async (...flags: string[]): Promise<void> => {
@@ -106,16 +107,16 @@ describe.each(SLOW_SUITE_LISTENERS)('the disk tier ($name)', ({ flags }) => {
       expect(await client.del('key 15')).toBe(true);
       expect(await client.get('key 15')).toBeUndefined();
       expect((await client.delWithMeta('key 16', { returnOld: true })).old).toBe(valueFor(16));
-      expect(await client.touch('key 17', '3s')).toBe(true);
+      expect(await client.touch('key 17', '1h')).toBe(true);
       expect(await client.get('key 17')).toBe(valueFor(17));
       expect(await client.touch('key 18', '1h')).toBe(true);
       expect((await client.getWithMeta('key 18'))?.ttlMs).toBeGreaterThan(3_500_000);
       await expect(client.incr('key 19')).rejects.toMatchObject({ code: 'NOT_A_NUMBER' });
       const keys = new Set<string>();
-      for await (const key of client.scan({ prefix: 'key 2' })) keys.add(key);
-      expect(keys.size).toBeGreaterThan(4444 * 0.9);
-      await wait(3100);
-      expect(await client.get('key 17')).toBeUndefined();
+      for await (const key of client.scan({ prefix: 'key 3' })) keys.add(key);
+      expect(keys.size).toBeGreaterThan(1111 * 0.9);
+      expect(await client.touch('key 20', 1)).toBe(true);
+      await expect.poll(() => client.get('key 20')).toBeUndefined();
       await client.clear();
       expect(await count(client)).toBe(0);
     });
@@ -266,6 +267,5 @@ describe('the disk tier', () => {
     const refused = await orlop(['serve', '--port', '0', '--tier', 'ssd:1gb']);
     expect(refused).toMatchObject({ code: 2 });
     expect(refused.stderr).toContain('data-dir');
-    await start();
   });
 });

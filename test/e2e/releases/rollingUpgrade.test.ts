@@ -13,6 +13,7 @@ import { bySet, nightlyAfterFirst } from '../../support/sets.js';
 import { useTempDir } from '../../support/tempDir.js';
 import { orlop } from '../support/cli.js';
 import { fetchMetric } from '../support/documents.js';
+import { type HttpOptions, httpRequest } from '../support/httpRequest.js';
 import { buildRelease } from '../support/releaseBuild.js';
 import { keyOf, usersFile } from '../support/security.js';
 import { startServer, type TestServer } from '../support/server.js';
@@ -31,8 +32,8 @@ const ROLLBACK = nightlyAfterFirst<Step>([
   [0, 'earlier', 'SIGTERM'],
 ]);
 /** Acknowledged by each writer, after each step. */
-const WRITES_PER_STEP = bySet({ ci: 3, nightly: 30 });
-const PAUSE_MS = bySet({ ci: 100, nightly: 20 });
+const WRITES_PER_STEP = bySet({ ci: 2, nightly: 30 });
+const PAUSE_MS = bySet({ ci: 700, nightly: 20 });
 const READERS = 32;
 const CURRENT_VERSION = SUPPORTED_VERSIONS.highest;
 const EARLIER_VERSION = PREVIOUS_RELEASE.clusterVersion;
@@ -75,9 +76,9 @@ class Load {
     for (let count = 0; this.#isRunning; count++) {
       const path = `${keyspace}/load-${n}-${count}${query}`;
       const url = this.#cluster.at(n).httpUrl + path;
-      const reply = await fetch(url, { method: 'PUT', body: path, headers }).catch(() => undefined);
-      if (reply?.ok) paths.push(path);
-      await reply?.text().catch(() => undefined);
+      const put = { method: 'PUT', body: path, headers };
+      const reply = await httpRequest(url, put).catch(() => undefined);
+      if (reply !== undefined && reply.status < 300) paths.push(path);
       await wait(PAUSE_MS);
     }
   }
@@ -110,11 +111,11 @@ class Load {
 }
 
 /** Retries only temporary errors, so that a missing key is not given time to reappear. */
-async function fetchWhenAvailable(url: string, init: RequestInit) {
+async function fetchWhenAvailable(url: string, init: HttpOptions) {
   let result = { status: 0, text: '' };
   const attempt = async (): Promise<boolean> => {
-    const reply = await fetch(url, init);
-    result = { status: reply.status, text: await reply.text() };
+    const reply = await httpRequest(url, init);
+    result = { status: reply.status, text: reply.bytes.toString() };
     return reply.status < 500 || reply.status === 501;
   };
   await expect.poll(attempt).toBe(true);

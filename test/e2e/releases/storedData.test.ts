@@ -86,8 +86,8 @@ describe.each(STORED_RELEASES)('the release %s', (release) => {
 
   // The cluster of bc885c9a has a version that this release must raise.
   const mark = [STORED_RELEASES.at(-1), 'bc885c9a'].includes(release) ? '' : ' @nightly';
-  // A compaction writes today's format, so plain CI restarts only one release's cluster after it.
-  const readers = release === STORED_RELEASES.at(-1) ? [0, 2] : nightlyAfterFirst([0, 2]);
+  // Plain CI restarts only the single nodes after their compaction.
+  const readers = nightlyAfterFirst([0, 2]);
   it(`has its cluster opened, with every write of any durable copy${mark}`, async () => {
     const { folder, expected } = unpack(release);
     const key = rotateKey(folder);

@@ -29,7 +29,7 @@ export class CanaryClient {
       if (write?.status !== 0 || body !== `round ${round}`)
         throw new Error(`round ${round} failed: read "${body}"`);
       this.served++;
-      await new Promise((resolve) => setTimeout(resolve, 2));
+      await new Promise((resolve) => setTimeout(resolve, 20));
     }
   }
 

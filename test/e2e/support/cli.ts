@@ -25,11 +25,18 @@ export interface CliOptions {
   readonly onStart?: (child: ChildProcessWithoutNullStreams) => void;
 }
 
+/** Gives a command that has `--url` a timeout far beyond any stall, unless it has one. */
+export function withLongTimeout(args: readonly string[]): readonly string[] {
+  const at = args.indexOf('--url');
+  return at < 0 || args.includes('--timeout') ? args : args.toSpliced(at, 0, '--timeout', '60s');
+}
+
 /** Runs `orlop` with the given arguments and waits for it to exit. */
 export function orlop(args: readonly string[], options: CliOptions = {}): Promise<CliResult> {
   const env = { ...plainEnvironment(), ...options.variables };
   const { main = packageFile('dist', 'src', 'main.js') } = options;
-  const child = spawn(process.execPath, [main, ...args], { env, cwd: options.cwd });
+  const command = [main, ...withLongTimeout(args)];
+  const child = spawn(process.execPath, command, { env, cwd: options.cwd });
   options.onStart?.(child);
   const out: Buffer[] = [];
   const err: Buffer[] = [];

@@ -4,11 +4,14 @@ import type { MembersDocument } from '../../../src/protocol/http/clusterDocument
 import { httpRequest } from './httpRequest.js';
 import { startServer, type TestServer } from './server.js';
 
-/** For tests of membership alone: a node without I/O threads starts with 40 % less CPU time. */
+/** For tests that threads do not concern: without them, a start takes a third less CPU time. */
 export const NO_IO_THREADS = ['--threads', '0'] as const;
 
 /** For a cluster in which no node fails, so that a busy machine cannot get one declared dead. */
 export const NO_FAULTS = ['--failure-timeout', '2m'] as const;
+
+/** For a cluster whose node fails only in a last test, so that no stall gets one declared dead. */
+export const LATE_FAULTS = ['--failure-timeout', '6s'] as const;
 
 /** For a cluster that has only `--resp-port`, and whose keys need several masters. */
 export const SHARDED = ['--unsharded-databases', 'none'] as const;

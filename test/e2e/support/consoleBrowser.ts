@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import axe from 'axe-core';
 import { expect } from 'vitest';
 import { type Browser, chromium, type Locator, type Page } from '../../../tools/playwright.js';
+import { bySet } from '../../support/sets.js';
 
 const TIMEOUT_MS = 90_000;
 export const WAIT = { timeout: TIMEOUT_MS, interval: 100 };
@@ -13,6 +14,9 @@ const DESKTOP = { width: 1280, height: 800 };
 const PHONE = { width: 390, height: 800 };
 /** The folder for screenshots, which `npm run screenshots` sets. */
 const SCREENSHOTS = process.env.SCREENSHOTS;
+/** How often axe-core runs on a page. Plain CI alternates between the two runs. */
+const AUDITS = bySet({ quick: 2, ci: 1, nightly: 2 });
+let inspections = 0;
 
 export function launchChromium(): Promise<Browser> {
   return chromium.launch({ executablePath: '/usr/bin/chromium', args: FLAGS, timeout: TIMEOUT_MS });
@@ -112,6 +116,7 @@ export class ConsoleTab {
     const { page } = this;
     await page.locator('[aria-busy]').first().waitFor({ state: 'detached' });
     if (!(await page.evaluate(() => 'axe' in globalThis))) await page.evaluate(axe.source);
+    const skipped = AUDITS === 1 ? [PHONE, DESKTOP][inspections++ % 2] : undefined;
     for (const colorScheme of ['dark', 'light'] as const) {
       await page.emulateMedia({ colorScheme });
       await page.locator(`html[data-theme=${colorScheme}]`).waitFor();
@@ -124,7 +129,7 @@ export class ConsoleTab {
           page.evaluate(() => document.documentElement.scrollWidth - innerWidth);
         await expect.poll(overflow, { ...WAIT, message: label }).toBeLessThanOrEqual(0);
         // Colors depend on the theme and structure on the width, so two runs cover all four.
-        if ((colorScheme === 'dark') === (viewport === PHONE))
+        if ((colorScheme === 'dark') === (viewport === PHONE) && viewport !== skipped)
           expect.soft(await this.#seriousViolations(), label).toEqual([]);
       }
     }

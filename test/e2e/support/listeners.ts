@@ -42,4 +42,8 @@ export const LISTENERS = bySet({
 });
 
 /** For the other suites, which use all configurations only in the nightly set. */
-export const SLOW_SUITE_LISTENERS = bySet({ ci: ALL.slice(0, 1), nightly: ALL });
+export const SLOW_SUITE_LISTENERS = bySet({
+  quick: ALL.slice(0, 1),
+  ci: [configuration(PREFERRED, 1)],
+  nightly: ALL,
+});

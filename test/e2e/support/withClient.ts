@@ -6,7 +6,7 @@ export async function withClient<T>(
   server: TestServer,
   work: (client: Client) => Promise<T>,
 ): Promise<T> {
-  const client = connect(server.url, { timeoutMs: 20_000 });
+  const client = connect(server.url, { timeoutMs: 60_000 });
   try {
     return await work(client);
   } finally {
