@@ -13,6 +13,7 @@ import type { Browser } from '../../tools/playwright.js';
 import { bySet } from '../support/sets.js';
 import { waitFor } from '../support/waitFor.js';
 import { ConsoleTab, launchChromium, WAIT } from './support/consoleBrowser.js';
+import { fill } from './support/fill.js';
 import { keyBrowser } from './support/keyBrowser.js';
 import { freePorts } from './support/ports.js';
 import { keyOf, request, SecretFolder, usersFile } from './support/security.js';
@@ -85,7 +86,8 @@ beforeAll(async () => {
   const urls = cluster.servers.map(({ url }) => url);
   client = connect(urls, { token: keyOf('ada'), name: 'test', level: 'all', timeoutMs: 30_000 });
   shop = connect(urls, { token: keyOf('ada'), name: 'shop' });
-  await client.setMany(PRODUCTS.map((key, n) => [key, 'x'.repeat(200 + (n % 2000))] as const));
+  const entries = PRODUCTS.map((key, n) => [key, 'x'.repeat(200 + (n % 2000))] as const);
+  await fill(client, entries);
   await client.set('user:7', PROFILE, { ttl: '2h' });
   load = runLoad();
   browser = await launchChromium();

@@ -15,6 +15,7 @@ import { listenInTest } from '../support/listen.js';
 import { waitFor } from '../support/waitFor.js';
 import { orlop } from './support/cli.js';
 import { LATE_FAULTS } from './support/cluster.js';
+import { fill } from './support/fill.js';
 import { keyOf, request, SecretFolder, usersFile } from './support/security.js';
 import type { TestServer } from './support/server.js';
 import { startTemporaryServer } from './support/temporaryServer.js';
@@ -92,7 +93,10 @@ beforeAll(async () => {
     level: 'all',
     timeoutMs: 30_000,
   });
-  await Promise.all(LISTED.map((key) => client.set(key, 'a-stored-value')));
+  await fill(
+    client,
+    LISTED.map((key) => [key, 'a-stored-value']),
+  );
 });
 
 afterAll(() => client?.close());

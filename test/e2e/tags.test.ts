@@ -17,6 +17,7 @@ import { ADAPTERS } from './conformance/adapters.js';
 import { portOf } from './conformance/secureCluster.js';
 import { orlop } from './support/cli.js';
 import { NO_FAULTS, SHARDED } from './support/cluster.js';
+import { fill } from './support/fill.js';
 import { GrpcClient } from './support/grpcClient.js';
 import { runInvalidationWorkload } from './support/invalidationWorkload.js';
 import { connect } from './support/patientClient.js';
@@ -300,7 +301,10 @@ describe('a namespace', () => {
       client.namespace(name, { database }),
     ) as [Namespace, Namespace];
     const keys = Array.from({ length: 1200 }, (_, n) => `é${n}`);
-    await pages.setMany(keys.map((key) => [key, 1]));
+    await fill(
+      pages,
+      keys.map((key) => [key, 1]),
+    );
     await neighbor.set('é1', 1);
     expect(await sorted(pages.scan())).toEqual(keys.toSorted());
     expect(await sorted(pages.scan({ match: '*11[0-1]0' }))).toEqual(['é1100', 'é1110']);

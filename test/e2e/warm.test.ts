@@ -5,6 +5,7 @@ import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import type { Client } from '../../src/client/index.js';
 import { type CliResult, orlop } from './support/cli.js';
 import { NO_FAULTS } from './support/cluster.js';
+import { fill } from './support/fill.js';
 import { connect } from './support/patientClient.js';
 import { keyOf, SecretFolder } from './support/security.js';
 import { startServer, type TestServer } from './support/server.js';
@@ -27,7 +28,10 @@ beforeAll(async () => {
   target = connect(server.url, { token: TOKEN });
   await using source = connect(cluster.at(0).url, { level: 'all', timeoutMs: 60_000 });
   await source.clear();
-  await source.setMany(KEYS.map((key) => [key, { key }]));
+  await fill(
+    source,
+    KEYS.map((key) => [key, { key }]),
+  );
   await source.set(BINARY_KEY, 'binary');
   await source.set('b:page', 'html', { tags: ['t'], ttl: '1h' });
   await source.call('HSET', 'b:hash', 'field', 'old');

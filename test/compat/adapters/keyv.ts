@@ -86,7 +86,9 @@ export function describeKeyv(deployment: Deployment): void {
 
   it('clears more keys than fit in a page', async () => {
     const keyv = new Keyv(new KeyvOrlop(deployment.everywhere));
-    await keyv.setMany(Array.from({ length: 1100 }, (_, n) => ({ key: `${n}`, value: n })));
+    // On a busy machine, the last writes of one large batch at `all` would time out.
+    for (let at = 0; at < 1100; at += 100)
+      await keyv.setMany(Array.from({ length: 100 }, (_, n) => ({ key: `${at + n}`, value: n })));
     let count = 0;
     for await (const _ of keyv.iterator?.(undefined) ?? []) count++;
     expect(count).toBe(1100);
