@@ -175,7 +175,7 @@ describe.each(
     expect(await server.stop()).toEqual({ code: 0, signal: null });
   });
 
-  it('is replaced even if it is the only one', async () => {
+  it('is replaced even if it is the only one @nightly', async () => {
     const flags = ['--listener', listener, '--threads', '1', '--arenas', arenas];
     const server = await startServer({ flags: [...flags, '--log-level', 'debug'], environment });
     process.kill(server.pid, 'SIGUSR2');

@@ -66,13 +66,13 @@ describe.each(
 )('%s', (_, ports) => {
   it.concurrent('BullMQ delays, orders, retries, limits and schedules jobs and flows', (test) =>
     runBullMq(test, urlsOf(ports(), 1)));
-  it.concurrent('RQ runs, retries and fails jobs, and keeps their results', (test) =>
+  it.concurrent('RQ runs, retries and fails jobs, and keeps their results @nightly', (test) =>
     runRq(test, urlsOf(ports(), 2)));
   it.concurrent('Sidekiq runs, schedules, retries and buries jobs', (test) =>
     runSidekiq(test, urlsOf(ports(), 0)));
   it.concurrent('Celery runs, delays, retries, fails and returns tasks', (test) =>
     runCelery(test, urlsOf(ports(), 1)));
-  it.concurrent('Bull runs, delays, retries, fails and orders jobs', (test) =>
+  it.concurrent('Bull runs, delays, retries, fails and orders jobs @nightly', (test) =>
     runBull(test, urlsOf(ports(), 2)));
 });
 
