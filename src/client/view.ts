@@ -218,16 +218,21 @@ export class View {
   }
 
   #tagsOf(send: Send): Tags {
-    const { context, pendingSnapshots, router, tracer } = this.shared;
+    const { context, pendingSnapshots, router } = this.shared;
     return new Tags({
       context,
       send,
       pendingSnapshots,
       near: this.scope.near,
       readOrder: () => router.readOrder,
-      // A session may have merged a token meanwhile, and each trace shows its own reads.
-      mayShareReads: () => router.session?.isActive !== true && tracer?.tracesCalls !== true,
+      mayShareReads: () => this.#mayShareReads,
     });
+  }
+
+  /** A session may have merged a token meanwhile, and each trace shows its own reads. */
+  get #mayShareReads(): boolean {
+    const { router, tracer } = this.shared;
+    return router.session?.isActive !== true && tracer?.tracesCalls !== true;
   }
 
   get readThrough(): ReadThrough {
@@ -261,6 +266,8 @@ export class View {
       },
       // A lease is a write, which empties near caches and holds back the reads of a session.
       mayLeaseEarly: () => nearCaches.isEmpty && router.session?.isActive !== true,
+      readOrder: () =>
+        nearCaches.isEmpty && held.isEmpty && this.#mayShareReads ? router.readOrder : undefined,
       nearHit:
         near &&
         ((key, codec, { call, tags, staleMs }) =>

@@ -17,7 +17,7 @@ import type { Flights } from '../loading/flights.js';
 import { ABSENT, NoHit, readHit, UNREAD, usableValue } from '../loading/freshness.js';
 import { readLeaseValue } from '../loading/leases.js';
 import type { StartedLoad } from '../loading/load.js';
-import type { BatchKey, BatchLoader } from '../loading/loadBatch.js';
+import type { BatchLoader } from '../loading/loadBatch.js';
 import { decodeLoaded, type Loader, LoaderRun } from '../loading/loadContext.js';
 import { nodeBatchScope } from '../loading/nodeBatchScope.js';
 import type { GetOrSetOptions, LoadPolicy } from '../loading/options.js';
@@ -85,6 +85,7 @@ export class Loads {
       store,
       renew: store,
       watchKey,
+      readNow: (key, policy) => this.#read(key, policy),
       onStoreFailed: ignore,
     });
   }
@@ -99,15 +100,7 @@ export class Loads {
     load: BatchLoader<K>,
     options: GetOrSetOptions | undefined,
   ): Promise<unknown[]> {
-    const { codec } = this.#target;
-    const readKey = (key: Key, policy: LoadPolicy, batchKey: BatchKey): unknown => {
-      const read = this.#read(key, policy);
-      if (read instanceof NoHit)
-        return this.#readThrough.resume({ key, codec, policy, loader: undefined, batchKey }, read);
-      batchKey.decline();
-      return read;
-    };
-    return this.#readThrough.readMany(keys, (key) => key, load, codec, options, readKey);
+    return this.#readThrough.readMany(keys, (key) => key, load, this.#target.codec, options);
   }
 
   /** Returns a fresh value, or else a `NoHit`. */
@@ -132,8 +125,9 @@ export class Loads {
     // A call without a stale period may have to return at once, so it replaces a stale value.
     const isStale = read.kind === 'entry' && policy.staleMs > 0;
     const resume = (started?: StartedLoad): Promise<unknown> => {
-      const call = { key: own, codec, policy, loader, batchKey: undefined };
-      return untilAborted(this.#readThrough.resume(call, started ? ABSENT : read, started), signal);
+      const first = started ? ABSENT : read;
+      const result = this.#readThrough.resume(own, loader, { codec, policy }, first, started);
+      return untilAborted(result, signal);
     };
     if (isStale || this.#readThrough.isLoading(own, codec, policy)) return resume();
     return this.#loadMissing(own, loader, policy, resume);

@@ -4,7 +4,7 @@ import type { CallOptions, Key } from '../protocol/apiTypes.js';
 import { OrlopError } from '../protocol/errors.js';
 import type { TagSnapshot } from '../protocol/taggedEntry.js';
 import type { BatchScope } from './batchScope.js';
-import type { Counters } from './counters.js';
+import type { Counters, Found } from './counters.js';
 import type { Entry } from './entry.js';
 import type { Flights } from './flights.js';
 import type { LeaseDeps } from './leases.js';
@@ -45,6 +45,15 @@ export interface LoadDeps extends LeaseDeps {
   readonly trace?: (<T>(key: Key | undefined, load: () => Promise<T>) => Promise<T>) | undefined;
   /** A caller has got a value that could not be stored or refreshed. */
   onStoreFailed(key: Key, error: OrlopError): void;
+}
+
+/** Gets the result of a call's first read, for its span. */
+export type Trace = { found?: Found } | undefined;
+
+export function countFound({ misses, counters }: LoadDeps, found: Found, trace: Trace): void {
+  if (found !== 'miss') misses.recordHit();
+  if (trace !== undefined) trace.found = found;
+  counters.countFound(found);
 }
 
 /** The codes of errors that do not pass by themselves. Hidden, they would disable the cache. */

@@ -107,7 +107,8 @@ export function absentIfMalformed(error: unknown): undefined {
 /** Reads a valid entry. A near cache may not know of another client's write yet. */
 export function readFromNode(
   deps: LoadDeps,
-  { key, policy }: { readonly key: Key; readonly policy: LoadPolicy },
+  key: Key,
+  policy: LoadPolicy,
   timeoutMs = policy.call.timeoutMs,
 ): Promise<Entry | undefined> {
   const call = { ...policy.call, timeoutMs, nearCache: false };

@@ -45,6 +45,7 @@ import type { LoadPolicy } from './options.js';
 import { PendingWork } from './pendingWork.js';
 
 type ReadResult<T> = (response: ResponseReader) => T;
+type Check = () => Promise<boolean>;
 
 /** A load starts and cancels several timers, so pass `SharedTimers`. */
 export interface LeaseDeps extends Pick<Runtime, 'clock' | 'timers'> {
@@ -69,8 +70,6 @@ export interface LeaseRequest {
   readonly policy: LoadPolicy;
   /** The version of a stored value that the lease may replace. */
   readonly replaces: bigint | undefined;
-  /** Called before each wait for another holder. */
-  readonly onWait: () => void;
 }
 
 type Held = { readonly kind: 'held'; readonly version: bigint; readonly remainingMs: number };
@@ -100,7 +99,7 @@ const OUTAGE_MS = 10_000;
  */
 const NO_MASTER_WAIT_MS = 6000;
 /** A holder renews at least this often, which is also how soon it learns that its load is void. */
-const MAX_RENEWAL_PERIOD_MS = 1000;
+export const MAX_RENEWAL_PERIOD_MS = 1000;
 const NODE_FAILURES = [
   BusyError,
   DisconnectedError,
@@ -141,6 +140,7 @@ function requestLease(
   deps: LeaseDeps,
   lease: LeaseRequest,
   request: Request,
+  nowMs?: number,
 ): Promise<LeaseAnswer> {
   const { leases } = deps;
   if (leases.isClosed) return Promise.reject(new ClosedError());
@@ -155,7 +155,7 @@ function requestLease(
   };
   request.encoding = TYPE_TAGGED;
   leases.work.begin();
-  const answer = deps.submit(request, read, lease.policy.call);
+  const answer = deps.submit(request, read, lease.policy.call, nowMs);
   answer.then(leases.endRequest, () => {
     hasFailed = true;
     leases.work.end();
@@ -164,8 +164,9 @@ function requestLease(
 }
 
 /** Asks for a lease once. */
-export function tryLease(deps: LeaseDeps, lease: LeaseRequest): Promise<LeaseAnswer> {
-  return requestLease(deps, lease, leaseRequest(lease.key, lease.policy.leaseMs, lease.replaces));
+export function tryLease(deps: LeaseDeps, lease: LeaseRequest, nowMs?: number) {
+  const request = leaseRequest(lease.key, lease.policy.leaseMs, lease.replaces);
+  return requestLease(deps, lease, request, nowMs);
 }
 
 /** Gives up the result of a `tryLease` that turned out to be needless. */
@@ -212,27 +213,16 @@ class WaitDeadline {
 }
 
 /**
- * Asks until there is a value or the lease is granted. `held`: `MAX_HOLDERS` stored no value, or
- * the monotonic time `deadlineMs` has passed. `early` is a request that has been sent already.
+ * Goes on after the `first` request has found the lease held, until there is a value or the lease
+ * is granted. `held`: `MAX_HOLDERS` stored no value, or the monotonic time `deadlineMs` has passed.
+ * `onWait` is called before each wait.
  */
-export async function awaitLease(
-  deps: LeaseDeps,
-  lease: LeaseRequest,
-  deadlineMs: number,
-  early?: Promise<LeaseAnswer>,
-): Promise<LeaseAnswer> {
-  let answer = early && (await early);
-  // An early request may have passed a delete that the read has waited for.
-  if (answer === undefined || answer.kind === 'value') answer = await tryLease(deps, lease);
-  return answer.kind === 'held' ? waitForHolder(deps, lease, answer, deadlineMs) : answer;
-}
-
-/** The rest of `awaitLease`, after the `first` request has found the lease held. */
-async function waitForHolder(
+export async function waitForHolder(
   deps: LeaseDeps,
   lease: LeaseRequest,
   first: Held,
   deadlineMs: number,
+  onWait: () => void,
 ): Promise<LeaseAnswer> {
   let held = first;
   const holders = new Set([first.version]);
@@ -248,7 +238,7 @@ async function waitForHolder(
     while (true) {
       const allowedMs = deadlineMs - deps.clock.monotonicMs();
       if (allowedMs <= 0) return held;
-      lease.onWait();
+      onWait();
       unwatch ??= deps.watchKey(lease.key, () => wake());
       const delayMs = Math.ceil(Math.min(deadline.remainingMs, allowedMs, POLL_MS));
       const timer = deps.timers.after(delayMs, wake);
@@ -279,13 +269,15 @@ function renewLease(deps: LeaseDeps, { key, policy }: LeaseRequest, version: big
 
 /** A granted lease, which is renewed until it is filled or released. */
 export class HeldLease {
-  /** Called if the lease turns out to be lost, or a check of `keepWhile` fails. */
-  onVoid: () => void = ignore;
+  /** It is told if the lease turns out to be lost, or a check of `keepWhile` fails. */
+  holder: { onVoid(): void } | undefined;
   readonly #deps: LeaseDeps;
   readonly #lease: LeaseRequest;
   readonly #version: bigint;
-  readonly #timers: Timer[] = [];
+  readonly #timer: Timer;
   readonly #slot: number;
+  /** The checks that are not in progress. Most leases end before any is due, and so make none. */
+  #checks: Check[] | undefined;
   #isKept = true;
 
   constructor(deps: LeaseDeps, lease: LeaseRequest, version: bigint) {
@@ -294,37 +286,42 @@ export class HeldLease {
     this.#version = version;
     this.#slot = deps.leases.held.add(this);
     deps.leases.work.begin();
-    this.keepWhile(() => renewLease(deps, lease, version));
+    const periodMs = Math.min(Math.ceil(lease.policy.leaseMs / 3), MAX_RENEWAL_PERIOD_MS);
+    this.#timer = deps.timers.every(periodMs, () => this.#runChecks()).unref();
   }
 
-  /** Runs `check` periodically, and releases the lease once it resolves to false. */
-  keepWhile(check: () => Promise<boolean>): void {
-    if (!this.#isKept) return;
-    let isPending = false;
-    const run = async (): Promise<void> => {
-      if (isPending) return;
-      isPending = true;
-      // A failed request says nothing about the lease.
-      const isValid = await check().catch(() => true);
-      isPending = false;
-      if (isValid || !this.#isKept) return;
+  get #idleChecks(): Check[] {
+    this.#checks ??= [() => renewLease(this.#deps, this.#lease, this.#version)];
+    return this.#checks;
+  }
+
+  /** Runs `check` with each renewal, and releases the lease once it resolves to false. */
+  keepWhile(check: Check): void {
+    this.#idleChecks.push(check);
+  }
+
+  #runChecks(): void {
+    for (const check of this.#idleChecks.splice(0)) void this.#runCheck(check);
+  }
+
+  async #runCheck(check: Check): Promise<void> {
+    // A failed request says nothing about the lease.
+    if (await check().catch(() => true)) this.keepWhile(check);
+    else if (this.#isKept) {
       void this.release();
-      this.onVoid();
-    };
-    const periodMs = Math.min(Math.ceil(this.#lease.policy.leaseMs / 3), MAX_RENEWAL_PERIOD_MS);
-    this.#timers.push(this.#deps.timers.every(periodMs, run).unref());
+      this.holder?.onVoid();
+    }
   }
 
   /** Fills the lease with the value of `set`, unless it is lost. If that rejects, releases it. */
-  async fill(set: Request): Promise<void> {
-    if (!this.#isKept) return;
-    try {
-      await this.#deps.store(fillRequest(set, this.#version), this.#lease.policy.writeCall);
-    } catch (error) {
-      await this.release();
-      throw error;
-    }
-    if (this.#stop()) this.#deps.leases.work.end();
+  fill(set: Request): Promise<void> {
+    if (!this.#isKept) return Promise.resolve();
+    return this.#deps.store(fillRequest(set, this.#version), this.#lease.policy.writeCall).then(
+      () => {
+        if (this.#stop()) this.#deps.leases.work.end();
+      },
+      (error) => this.release().then(() => Promise.reject(error)),
+    );
   }
 
   /** Never rejects, since the lease also ends by itself. */
@@ -339,7 +336,7 @@ export class HeldLease {
   #stop(): boolean {
     if (!this.#isKept) return false;
     this.#isKept = false;
-    for (const timer of this.#timers) timer.cancel();
+    this.#timer.cancel();
     this.#deps.leases.held.delete(this.#slot);
     return true;
   }

@@ -16,9 +16,9 @@
 
 import type { ChurnMap } from '../base/churnMap.js';
 import { ignore } from '../base/ignore.js';
+import { withResolvers } from '../base/promises.js';
 import type { Timer } from '../base/timers.js';
 import type { Key } from '../protocol/apiTypes.js';
-import type { Codec } from '../protocol/codec.js';
 import { type OrlopError, TimeoutError } from '../protocol/errors.js';
 import type { Request } from '../protocol/request.js';
 import { delRequest, metaRequest, setRequest } from '../protocol/requestBuilders.js';
@@ -26,35 +26,32 @@ import { readExists } from '../protocol/results.js';
 import type { TagSnapshot } from '../protocol/taggedEntry.js';
 import { ttlOfWrite } from '../protocol/tagKeys.js';
 import { textBytes } from '../protocol/text.js';
+import { assert } from './assert.js';
 import { type LoadDeps, rethrowRefusal } from './deps.js';
 import { type Entry, NO_TAGS, withTags } from './entry.js';
-import { readFromNode, usableValue } from './freshness.js';
+import { type NoHit, readFromNode, usableValue } from './freshness.js';
 import {
-  awaitLease,
   HeldLease,
   type LeaseAnswer,
   type LeaseRequest,
   replaceByLease,
+  tryLease,
+  waitForHolder,
 } from './leases.js';
 import type { BatchKey } from './loadBatch.js';
-import { type Loaded, type Loader, LoaderRun } from './loadContext.js';
+import type { LoadCall } from './loadCall.js';
+import { type Loaded, LoaderRun } from './loadContext.js';
 import type { LoadPolicy } from './options.js';
-import type { PendingWork } from './pendingWork.js';
 
-/** One call, for one key. */
-export interface LoadCall {
+/** One key of a call. */
+export interface Waiter {
+  readonly call: LoadCall;
   readonly key: Key;
-  readonly codec: Codec;
-  readonly policy: LoadPolicy;
+  /** The key's `mapKeyOf`. */
+  readonly id: string;
   /** A key of a batch has no loader of its own. */
-  readonly loader: Loader | undefined;
   readonly batchKey: BatchKey | undefined;
-  /** Its number among the calls of the client. */
-  readonly number: number;
-  /** When its `hardTimeout` ends, on the monotonic clock. */
-  readonly deadlineMs: number;
-  /** The count that `close` waits for. */
-  readonly work: PendingWork;
+  wake(load: Load, outcome: Outcome): void;
 }
 
 export type Outcome =
@@ -69,11 +66,6 @@ export type Outcome =
   /** The load has nothing for this caller, which must start again. */
   | { readonly kind: 'retry' };
 
-export interface Waiter {
-  readonly number: number;
-  wake(outcome: Outcome): void;
-}
-
 /** A loader that the in-process cache has called already, under the lease `version`. */
 export interface StartedLoad {
   readonly version: bigint | undefined;
@@ -83,8 +75,7 @@ export interface StartedLoad {
 
 /** How a load begins. */
 export type Start =
-  /** `early` is the request for the lease that was sent along with the read. */
-  | { readonly kind: 'miss'; readonly early: Promise<LeaseAnswer> | undefined }
+  | { readonly kind: 'miss' }
   | { readonly kind: 'refresh' | 'background'; readonly version: bigint }
   /** The cache cannot be reached, so nothing is stored. */
   | { readonly kind: 'outage' }
@@ -112,31 +103,28 @@ const STORE_WAIT_MS = 250;
 /** How long before its expiry a stale value makes way for the lease of its refresh, at most. */
 const EXPIRY_MARGIN_MS = 250;
 
-/** Like `invariant`, which browsers cannot load. It throws, and so fails only this load. */
-function assert(condition: boolean, message: string): void {
-  if (!condition) throw new Error(`invariant violated: ${message}`);
-}
-
 export const timeoutError = ({ hardMs }: LoadPolicy): TimeoutError =>
   new TimeoutError(`the value was not loaded within the hardTimeout of ${hardMs} ms`);
 
 export class Load {
-  readonly owner: LoadCall;
+  readonly owner: Waiter;
   /** The latest call that had begun when the read or the loader behind the outcome began. */
   lastCall: number;
   /** Whether it has waited for another client. */
   hasWaited = false;
   /** Known from the state `storing` on. */
   outcome: Outcome | undefined;
+  /** The read of the callers that it has sent back, and the latest call when that began. */
+  nextRead: { policy: LoadPolicy; lastCall: number; result: Promise<NoHit> } | undefined;
   #state: State = 'leasing';
   readonly #deps: LoadDeps;
+  readonly #policy: LoadPolicy;
   readonly #start: Start;
   /** From this monotonic time on, it loads without a lease rather than wait for one. */
-  readonly #ownerWaitEndMs: number;
+  readonly #ownerWaitEndMs: number | undefined;
   #table: ChurnMap<string, Load> | undefined;
-  #id = '';
-  /** Undefined once they have the outcome. */
-  #waiters: Waiter[] | undefined = [];
+  #waiters: Waiter[] | undefined;
+  #isPublished = false;
   #keyLease: HeldLease | undefined;
   #refreshLease: HeldLease | undefined;
   /** A refresh's request for the key's lease, and the timer that sends it. */
@@ -147,36 +135,52 @@ export class Load {
   /** The tokens from before the loader. Without them, nothing is stored. */
   #tokens: TagSnapshot | undefined;
   #run: LoaderRun | undefined;
+  #loaderTimer: Timer | undefined;
   #failLoader: (error: unknown) => void = ignore;
   #timeout: TimeoutError | undefined;
+  #writeBytes: number | undefined;
   #isQueued = false;
 
-  constructor(deps: LoadDeps, owner: LoadCall, start: Start, ownerWaitEndMs: number) {
+  constructor(deps: LoadDeps, owner: Waiter, start: Start, ownerWaitEndMs: number | undefined) {
     this.#deps = deps;
     this.owner = owner;
+    this.#policy = owner.call.policy;
     this.#start = start;
     this.#ownerWaitEndMs = ownerWaitEndMs;
     this.lastCall = deps.flights.lastCall;
   }
 
-  /** Later callers find it in `table`, for as long as it is worth waiting for. */
-  begin(table: ChurnMap<string, Load> | undefined, id: string): void {
+  get isRefresh(): boolean {
+    return this.#start.kind === 'refresh' || this.#start.kind === 'background';
+  }
+
+  /** Whether it asks for the lease or holds it, and so would learn of another client's write. */
+  get isLeased(): boolean {
+    if (this.#state === 'leasing' || this.#state === 'waiting') return true;
+    return this.#keyLease !== undefined && this.outcome === undefined;
+  }
+
+  /**
+   * Later callers find it in `table`, for as long as it is worth waiting for. `early` is the
+   * request for the lease that was sent along with the read.
+   */
+  begin(table: ChurnMap<string, Load> | undefined, early?: Promise<LeaseAnswer>): void {
     this.#table = table;
-    this.#id = id;
-    table?.set(id, this);
-    this.owner.work.begin();
-    void this.#runToEnd();
+    table?.set(this.owner.id, this);
+    this.owner.call.work.begin();
+    void this.#runToEnd(early);
   }
 
   /** Wakes `waiter` with the outcome, or earlier if that cannot be for it. */
   join(waiter: Waiter): void {
-    if (this.#waiters === undefined) waiter.wake(this.outcome as Outcome);
+    if (this.#isPublished) waiter.wake(this, this.outcome as Outcome);
+    else if (this.#waiters === undefined) this.#waiters = [waiter];
     else this.#waiters.push(waiter);
   }
 
   /** Fails the loader and aborts its signal, if it is running. Returns the error. */
   timeOut(): TimeoutError {
-    this.#timeout ??= timeoutError(this.owner.policy);
+    this.#timeout ??= timeoutError(this.#policy);
     if (this.#state === 'loading') {
       this.#failLoader(this.#timeout);
       this.#run?.abort(this.#timeout);
@@ -189,45 +193,52 @@ export class Load {
     this.#state = state;
   }
 
-  async #runToEnd(): Promise<void> {
+  async #runToEnd(early: Promise<LeaseAnswer> | undefined): Promise<void> {
     const start = this.#start;
     let outcome: Outcome | undefined;
     try {
-      if (start.kind === 'miss') outcome = await this.#leaseMissing(start.early);
+      if (start.kind === 'miss') outcome = await this.#leaseMissing(early);
       else if (start.kind === 'started') this.#adopt(start.version);
       else if (start.kind !== 'outage') outcome = await this.#leaseRefresh(start.version);
-      outcome ??= await this.#load();
+      outcome ??= this.#prepareLoader();
     } catch (error) {
       if (start.kind === 'background') this.#report(error);
       outcome = start.kind === 'background' ? RETRY : { kind: 'refused', error };
     }
-    this.#enter('storing');
-    this.outcome = outcome;
-    this.owner.batchKey?.decline();
+    try {
+      outcome ??= this.#loaded(await this.#callLoader());
+    } catch (error) {
+      outcome = { kind: 'failed', error, isPrivate: this.#run?.isSkipped === true };
+    }
+    this.#endLoader(outcome);
     const timer = this.#publishIfStalled();
     try {
       await this.#store(outcome);
     } catch (error) {
       this.#report(error);
     }
+    if (this.#writeBytes !== undefined) this.#deps.flights.writes.leave(this.#writeBytes);
+    if (this.#refreshLease !== undefined) await this.#endRefresh(this.#refreshLease, outcome);
     timer.cancel();
     this.#enter('ended');
     this.#publish();
-    this.owner.work.end();
+    this.owner.call.work.end();
   }
 
   #leaseOf(key: Key, replaces?: bigint): LeaseRequest {
-    return { key, policy: this.owner.policy, replaces, onWait: this.#onWait };
+    return { key, policy: this.#policy, replaces };
   }
 
-  readonly #onWait = (): void => {
-    this.#enter('waiting');
-    this.hasWaited = true;
-    this.owner.batchKey?.decline();
-  };
-
   get #waitEndMs(): number {
-    return Math.min(this.#ownerWaitEndMs, this.owner.deadlineMs);
+    return Math.min(this.#ownerWaitEndMs ?? Number.POSITIVE_INFINITY, this.owner.call.deadlineMs);
+  }
+
+  #waitForHolder(lease: LeaseRequest, held: LeaseAnswer & { kind: 'held' }): Promise<LeaseAnswer> {
+    return waitForHolder(this.#deps, lease, held, this.#waitEndMs, () => {
+      this.#enter('waiting');
+      this.hasWaited = true;
+      this.owner.batchKey?.decline();
+    });
   }
 
   /** Resolves to an outcome if no loader is needed. An unusable entry counts as missing. */
@@ -236,8 +247,11 @@ export class Load {
     try {
       for (let replaced = 0; replaced <= MAX_REPLACED; replaced++) {
         const lease = this.#leaseOf(this.owner.key, replaces);
-        const sent = replaced === 0 ? early : undefined;
-        const answer = await awaitLease(this.#deps, lease, this.#waitEndMs, sent);
+        let answer = replaced === 0 && early !== undefined ? await early : undefined;
+        // An early request may have passed a delete that the read has waited for.
+        if (answer === undefined || answer.kind === 'value')
+          answer = await tryLease(this.#deps, lease);
+        if (answer.kind === 'held') answer = await this.#waitForHolder(lease, answer);
         if (answer.kind === 'held') break;
         if (answer.kind === 'granted') {
           this.#deps.misses.recordLoad();
@@ -269,18 +283,21 @@ export class Load {
     const { clock } = this.#deps;
     const lease = this.#leaseOf(companionOf(this.owner.key));
     const isBackground = this.#start.kind === 'background';
-    const answer = isBackground
-      ? await awaitLease(this.#deps, lease, 0)
-      : await awaitLease(this.#deps, lease, this.#waitEndMs).catch(rethrowRefusal);
+    const asking = tryLease(this.#deps, lease);
+    let answer = await (isBackground ? asking : asking.catch(rethrowRefusal));
+    if (answer?.kind === 'held' && !isBackground)
+      answer = await this.#waitForHolder(lease, answer).catch(rethrowRefusal);
     if (answer?.kind === 'value') return NEEDLESS;
     if (answer?.kind === 'held') {
-      if (isBackground || clock.monotonicMs() >= this.owner.deadlineMs) return RETRY;
-      if (clock.monotonicMs() < this.#ownerWaitEndMs) return NEEDLESS;
+      if (isBackground || clock.monotonicMs() >= this.owner.call.deadlineMs) return RETRY;
+      if (clock.monotonicMs() < (this.#ownerWaitEndMs ?? Number.POSITIVE_INFINITY)) return NEEDLESS;
     }
     if (answer?.kind === 'granted') this.#refreshLease = this.#keep(answer.lease);
     this.#enter('preparing');
     const readMs = clock.monotonicMs();
-    const stale = await readFromNode(this.#deps, this.owner).catch(rethrowRefusal);
+    const stale = await readFromNode(this.#deps, this.owner.key, this.#policy).catch(
+      rethrowRefusal,
+    );
     if (stale?.version !== version) return NEEDLESS;
     this.#formerTags = stale.value.tags;
     this.#tokens = this.#needsTokens ? await this.#readTokens(this.#refreshLease) : NO_TAGS;
@@ -296,7 +313,7 @@ export class Load {
   /** Once the value has expired, only a lease can tell whether the key was deleted too. */
   #takeOverBefore(expiryMs: number, version: bigint): void {
     const { clock, timers } = this.#deps;
-    const { staleMs, hardMs } = this.owner.policy;
+    const { staleMs, hardMs } = this.#policy;
     const marginMs = Math.min(EXPIRY_MARGIN_MS, (staleMs || Number.POSITIVE_INFINITY) / 10);
     const delayMs = expiryMs - marginMs - clock.monotonicMs();
     if (delayMs >= hardMs) return;
@@ -314,38 +331,39 @@ export class Load {
     return this.#deps.submit(
       metaRequest(this.owner.key),
       (response) => readExists(response) && response.version() === version,
-      this.owner.policy.call,
+      this.#policy.call,
     );
   }
 
   #keep(lease: HeldLease): HeldLease {
-    lease.onVoid = this.#onVoid;
+    lease.holder = this;
     return lease;
   }
 
   /** The value cannot be stored any more, so those who could only read it need not wait. */
-  readonly #onVoid = (): void => {
+  onVoid(): void {
     this.#unlist();
-    for (const waiter of this.#waiters ?? []) if (waiter.number > this.lastCall) waiter.wake(RETRY);
-  };
+    for (const waiter of this.#waiters ?? [])
+      if (waiter.call.number > this.lastCall) waiter.wake(this, RETRY);
+  }
 
   async #isUsable(entry: Entry): Promise<boolean> {
-    const isReadable = usableValue(entry, this.owner, this.#deps.clock) !== undefined;
+    const isReadable = usableValue(entry, this.owner.call, this.#deps.clock) !== undefined;
     return isReadable && this.#isCurrent(entry.value.tags);
   }
 
   async #isCurrent(tags: TagSnapshot): Promise<boolean> {
-    const { call } = this.owner.policy;
+    const { call } = this.#policy;
     return tags.size === 0 || (await this.#deps.tags?.isCurrent(tags, call)) === true;
   }
 
   get #needsTokens(): boolean {
-    return this.owner.policy.tags.length + this.#formerTags.size > 0;
+    return this.#policy.tags.length + this.#formerTags.size > 0;
   }
 
   /** They are read before the loader runs, so that a later invalidation counts. */
   async #readTokens(lease: HeldLease | undefined): Promise<TagSnapshot | undefined> {
-    const { tags, call, hardMs, ttlMs = 0, staleMs } = this.owner.policy;
+    const { tags, call, hardMs, ttlMs = 0, staleMs } = this.#policy;
     const all = [...new Set([...tags, ...this.#formerTags.keys()])];
     const lifeMs = hardMs + ttlMs + staleMs;
     const tokens = await this.#deps.tags
@@ -357,62 +375,94 @@ export class Load {
 
   /** Only the call's own tags count, because the loader may drop a former one. */
   #keepWhileCurrent(lease: HeldLease | undefined, tokens: TagSnapshot): void {
-    const { tags } = this.owner.policy;
+    const { tags } = this.#policy;
     if (tags.length > 0) lease?.keepWhile(() => this.#isCurrent(tokensOf(tags, tokens)));
   }
 
-  /** A value that cannot be encoded fails the load, whether or not it would have been stored. */
-  async #load(): Promise<Outcome> {
-    const { clock, timers, counters, flights, tags, trace } = this.#deps;
-    const { key, codec, policy, loader, batchKey, deadlineMs } = this.owner;
+  /** Returns an outcome if the owner has given up, so that the next caller runs its own loader. */
+  #prepareLoader(): Outcome | undefined {
+    const { clock, flights, tags } = this.#deps;
     const started = this.#start.kind === 'started' ? this.#start : undefined;
-    const run = started?.run ?? new LoaderRun(clock, tags && policy.tags);
-    // The owner has given up, so the next caller runs its own loader.
-    if (started === undefined && run.startMs >= deadlineMs) return RETRY;
+    const run = started?.run ?? new LoaderRun(clock, tags && this.#policy.tags);
+    if (started === undefined && run.startMs >= this.owner.call.deadlineMs) return RETRY;
     this.#enter('loading');
     this.lastCall = flights.lastCall;
     this.#run = run;
-    const timer = timers.after(policy.hardMs, () => this.timeOut());
-    const call = (): Promise<unknown> =>
-      new Promise((resolve, reject) => {
-        this.#failLoader = reject;
-        if (batchKey !== undefined) batchKey.load(run, resolve, reject);
-        else Promise.resolve(started?.value ?? loader?.(run)).then(resolve, reject);
-      });
-    let outcome: Outcome;
-    try {
-      // A batch counts and traces its loader by itself.
-      const value = await (batchKey === undefined && trace ? trace(key, call) : call());
-      outcome = { kind: 'loaded', loaded: run.finish(value, codec), isPrivate: run.isSkipped };
-    } catch (error) {
-      outcome = { kind: 'failed', error, isPrivate: run.isSkipped };
-    }
-    timer.cancel();
-    if (batchKey === undefined)
-      counters.countLoad(clock.monotonicMs() - run.startMs, outcome.kind === 'failed');
-    return outcome;
+    return undefined;
   }
 
-  /** Writes the outcome, if it is to be written, and ends every lease. */
-  async #store(outcome: Outcome): Promise<void> {
-    const { key, policy } = this.owner;
+  /** A batch times, counts and traces its loader by itself. */
+  #callLoader(): Promise<unknown> {
+    const { timers, trace } = this.#deps;
+    const { key, batchKey } = this.owner;
+    if (batchKey !== undefined) return this.#runLoader();
+    this.#loaderTimer = timers.after(this.#policy.hardMs, () => this.timeOut());
+    return trace ? trace(key, () => this.#runLoader()) : this.#runLoader();
+  }
+
+  #runLoader(): Promise<unknown> {
+    const { call, batchKey } = this.owner;
+    const run = this.#run as LoaderRun;
+    const start = this.#start;
+    const { promise, resolve, reject } = withResolvers<unknown>();
+    this.#failLoader = reject;
+    try {
+      if (batchKey !== undefined) batchKey.load(this, run, resolve, reject);
+      else {
+        const value = start.kind === 'started' ? start.value : call.loader?.(run);
+        Promise.resolve(value).then(resolve, reject);
+      }
+    } catch (error) {
+      reject(error);
+    }
+    return promise;
+  }
+
+  /** A value that cannot be encoded fails the load, whether or not it would have been stored. */
+  #loaded(value: unknown): Outcome {
+    const run = this.#run as LoaderRun;
+    const loaded = run.finish(value, this.owner.call.codec);
+    return { kind: 'loaded', loaded, isPrivate: run.isSkipped };
+  }
+
+  #endLoader(outcome: Outcome): void {
+    const { clock, counters } = this.#deps;
+    const { batchKey } = this.owner;
+    this.#enter('storing');
+    this.outcome = outcome;
+    this.#loaderTimer?.cancel();
+    this.#takeoverTimer?.cancel();
+    if (batchKey !== undefined) batchKey.decline();
+    else if (this.#run !== undefined)
+      counters.countLoad(clock.monotonicMs() - this.#run.startMs, outcome.kind === 'failed');
+  }
+
+  /** Writes the outcome, if it is to be written, and ends the lease of the key. */
+  #store(outcome: Outcome): Promise<unknown> | undefined {
     const start = this.#start;
     const isRefresh = start.kind === 'refresh' || start.kind === 'background';
-    const ifVersion = isRefresh ? start.version : undefined;
-    this.#takeoverTimer?.cancel();
+    const ifVersion = isRefresh && outcome.kind === 'loaded' ? start.version : undefined;
+    const set = outcome.kind === 'loaded' ? this.#setRequest(outcome, ifVersion) : undefined;
+    if (!(set instanceof Promise) && this.#takeover === undefined)
+      return this.#send(set, ifVersion);
+    return Promise.all([set, this.#takeover]).then(([it]) => this.#send(it, ifVersion));
+  }
+
+  /** Without a `set`, the stale value `ifVersion` is deleted. */
+  #send(set: Request | undefined, ifVersion: bigint | undefined): Promise<unknown> | undefined {
+    if (set !== undefined) return this.#write(set);
+    if (this.#keyLease !== undefined) return this.#keyLease.release();
+    if (ifVersion === undefined) return undefined;
+    return this.#deps.store(delRequest(this.owner.key, { ifVersion }), this.#policy.writeCall);
+  }
+
+  async #endRefresh(lease: HeldLease, outcome: Outcome): Promise<void> {
+    const { retryMs } = this.#policy;
     try {
-      let set = outcome.kind === 'loaded' ? this.#setRequest(outcome, ifVersion) : undefined;
-      if (set instanceof Promise) set = await set;
-      if (this.#takeover !== undefined) await this.#takeover;
-      if (set !== undefined) await this.#write(set);
-      else if (this.#keyLease !== undefined) await this.#keyLease.release();
-      else if (isRefresh && outcome.kind === 'loaded')
-        await this.#deps.store(delRequest(key, { ifVersion }), policy.writeCall);
-    } finally {
-      const lease = this.#refreshLease;
-      if (lease !== undefined && outcome.kind === 'failed' && policy.retryMs > 0)
-        await lease.fill(setRequest(companionOf(key), '', { ttl: policy.retryMs }));
-      else if (lease !== undefined) await lease.release();
+      if (outcome.kind !== 'failed' || retryMs === 0) await lease.release();
+      else await lease.fill(setRequest(companionOf(this.owner.key), '', { ttl: retryMs }));
+    } catch (error) {
+      this.#report(error);
     }
   }
 
@@ -421,7 +471,8 @@ export class Load {
     { loaded, isPrivate }: Outcome & { kind: 'loaded' },
     ifVersion: bigint | undefined,
   ): Request | undefined | Promise<Request | undefined> {
-    const { key, policy } = this.owner;
+    const { key } = this.owner;
+    const policy = this.#policy;
     const run = this.#run as LoaderRun;
     const known = this.#tokens;
     if (loaded === undefined || isPrivate || known === undefined) return undefined;
@@ -439,7 +490,7 @@ export class Load {
 
   async #tokensOfRun(tags: readonly string[], startMs: number, known: TagSnapshot, set: Request) {
     const { tags: store, clock } = this.#deps;
-    const { writeCall } = this.owner.policy;
+    const { writeCall } = this.#policy;
     const ttlMs = ttlOfWrite(set, clock.nowMs());
     let tokens = tokensOf(tags, known);
     const late = tags.filter((tag) => !known.has(tag));
@@ -450,19 +501,18 @@ export class Load {
     return tokens;
   }
 
-  async #write(set: Request): Promise<void> {
+  /** It has its place in the write window until `#runToEnd` gives that back. */
+  #write(set: Request): Promise<unknown> {
     assert(this.#keyLease !== undefined || set.version !== undefined, 'no write is unconditional');
-    const { writes } = this.#deps.flights;
-    const bytes = set.value?.length ?? 0;
-    const turn = writes.enter(bytes);
+    this.#writeBytes = set.value?.length ?? 0;
+    const turn = this.#deps.flights.writes.enter(this.#writeBytes);
     this.#isQueued = turn !== undefined;
-    if (turn !== undefined) await turn;
+    return turn === undefined ? this.#writeNow(set) : turn.then(() => this.#writeNow(set));
+  }
+
+  #writeNow(set: Request): Promise<unknown> {
     this.#isQueued = false;
-    try {
-      await (this.#keyLease?.fill(set) ?? this.#deps.store(set, this.owner.policy.writeCall));
-    } finally {
-      writes.leave(bytes);
-    }
+    return this.#keyLease?.fill(set) ?? this.#deps.store(set, this.#policy.writeCall);
   }
 
   /** While the writes before its own keep ending, callers wait, which holds back further loads. */
@@ -483,12 +533,14 @@ export class Load {
     assert(this.outcome !== undefined, 'a load publishes only its outcome');
     const waiters = this.#waiters ?? [];
     this.#waiters = undefined;
+    this.#isPublished = true;
     this.#unlist();
-    for (const waiter of waiters) waiter.wake(this.outcome as Outcome);
+    for (const waiter of waiters) waiter.wake(this, this.outcome);
   }
 
   #unlist(): void {
-    if (this.#table?.get(this.#id) === this) this.#table.delete(this.#id);
+    const { id } = this.owner;
+    if (this.#table?.get(id) === this) this.#table.delete(id);
   }
 
   /** The callers have a value by now, so a failure is only reported. */

@@ -1,5 +1,5 @@
 /**
- * The loader of a `getOrSetMany`. Each key has a call of its own, as in `getOrSet`, and the
+ * The loader of a `getOrSetMany`. Each key has a load of its own, as in `getOrSet`, and the
  * loader is called when every key has either asked for a value or said that it needs none now.
  *
  * A key that another caller is loading is not waited for, or two batches could wait for each other.
@@ -15,6 +15,8 @@ import type { EntryControls, LoadContext } from './loadContext.js';
 
 type AnyKey = Key | number | bigint;
 type Settle = (result: unknown) => void;
+/** The load of a key, which its batch ends at the `hardTimeout` of the loader. */
+type Timed = { timeOut(): void };
 
 /** The second argument of the loader of `getOrSetMany`. It may be destructured. */
 export interface BatchLoadContext {
@@ -47,9 +49,9 @@ export class BatchKey {
   }
 
   /** The key's loader. */
-  load(context: LoadContext, resolve: Settle, reject: Settle): void {
+  load(load: Timed, context: LoadContext, resolve: Settle, reject: Settle): void {
     const key = this.#name;
-    this.batch.want({ key, id: idOf(key), part: this, context, resolve, reject });
+    this.batch.want({ key, id: idOf(key), part: this, load, context, resolve, reject });
     this.decline();
   }
 
@@ -65,6 +67,7 @@ interface Wanted<K> {
   readonly key: K;
   readonly id: string;
   readonly part: BatchKey;
+  readonly load: Timed;
   readonly context: LoadContext;
   readonly resolve: Settle;
   readonly reject: Settle;
@@ -74,14 +77,24 @@ interface Wanted<K> {
 const idOf = (key: unknown): string =>
   typeof key === 'object' && isBytes(key) ? mapKeyOf(key) : String(key);
 
-/** An array is refused: a query leaves out the rows that it lacks, and has an order of its own. */
-function valuesById(values: unknown): Map<string, unknown> {
+/**
+ * Returns the function that finds a key's value. An array is refused: a query leaves out the rows
+ * that it lacks, and has an order of its own.
+ */
+function finderOf(values: unknown): (wanted: Wanted<unknown>) => unknown {
   const type = Object.prototype.toString.call(values);
-  if (type === '[object Object]') return new Map(Object.entries(values as object));
+  if (type === '[object Object]') {
+    const byId = new Map(Object.entries(values as object));
+    return ({ id }) => byId.get(id);
+  }
   if (type === '[object Map]') {
-    const byId = new Map<string, unknown>();
-    for (const [key, value] of values as Map<unknown, unknown>) byId.set(idOf(key), value);
-    return byId;
+    const byKey = values as ReadonlyMap<unknown, unknown>;
+    let byId: Map<string, unknown> | undefined;
+    return ({ key, id }) => {
+      if (byKey.has(key)) return byKey.get(key);
+      byId ??= new Map(Array.from(byKey, ([name, value]) => [idOf(name), value]));
+      return byId.get(id);
+    };
   }
   throw new InvalidArgumentError(
     'the loader must return a Map or an object with the values by key, ' +
@@ -94,7 +107,7 @@ export class LoadBatch<K> {
   readonly #load: BatchLoader<K>;
   readonly #hardMs: number;
   #undecided: number;
-  readonly #wanted: Wanted<K>[] = [];
+  #wanted: Wanted<K>[] = [];
 
   /** `size` is the number of its `BatchKey`s. */
   constructor(deps: LoadDeps, load: BatchLoader<K>, size: number, hardMs: number) {
@@ -107,7 +120,13 @@ export class LoadBatch<K> {
   /** The keys that come after the first call of the loader share one in each tick. */
   want(wanted: Wanted<unknown>): void {
     const isFirst = this.#wanted.push(wanted as Wanted<K>) === 1;
-    if (isFirst && this.#undecided === 0) this.#deps.timers.soon(() => void this.#run());
+    if (isFirst && this.#undecided === 0) void this.#runSoon();
+  }
+
+  /** The promise keeps the caller's async context, which a task of `soon` may lack. */
+  async #runSoon(): Promise<void> {
+    await new Promise<void>((resolve) => this.#deps.timers.soon(resolve));
+    await this.#run();
   }
 
   decide(): void {
@@ -115,55 +134,57 @@ export class LoadBatch<K> {
   }
 
   async #run(): Promise<void> {
-    const wanted = this.#wanted.splice(0);
-    const { clock, counters, trace } = this.#deps;
+    const wanted = this.#wanted;
+    this.#wanted = [];
+    const { batchScope, clock, counters, timers, trace } = this.#deps;
     const startMs = clock.monotonicMs();
+    const byId = new Map<string, Wanted<K>>();
+    const run: BatchRun = {};
+    for (const it of wanted) {
+      byId.set(it.id, it);
+      it.part.run = run;
+    }
+    const timer = timers.after(this.#hardMs, () => {
+      batchScope.leave(run);
+      for (const { load } of wanted) load.timeOut();
+    });
     try {
-      const byId = new Map<string, Wanted<K>>();
-      for (const it of wanted) byId.set(it.id, it);
-      const load = (): Promise<unknown> => this.#callLoader(wanted, byId);
-      const values = valuesById(await (trace ? trace(undefined, load) : load()));
-      counters.countLoad(clock.monotonicMs() - startMs, false);
+      const keys = (byId.size < wanted.length ? [...byId.values()] : wanted).map(({ key }) => key);
+      const context = new BatchContext(wanted[0] as Wanted<K>, byId);
+      const load = () => batchScope.enter(run, () => this.#load(keys, context));
+      const valueOfKey = finderOf(await (trace ? trace(undefined, async () => load()) : load()));
+      batchScope.leave(run);
       for (const it of wanted) {
         // Two loads can want a key that was given twice. One of them has the loader's decisions.
         if (byId.size < wanted.length && byId.get(it.id) !== it) it.context.skip();
-        it.resolve(values.get(it.id));
+        it.resolve(valueOfKey(it));
       }
+      counters.countLoad(clock.monotonicMs() - startMs, false);
     } catch (error) {
-      counters.countLoad(clock.monotonicMs() - startMs, true);
-      for (const { reject } of wanted) reject(error);
-    }
-  }
-
-  async #callLoader(wanted: readonly Wanted<K>[], byId: ReadonlyMap<string, Wanted<K>>) {
-    const { batchScope, timers } = this.#deps;
-    const keys = [...byId.values()].map(({ key }) => key);
-    const context = contextOf(wanted, byId);
-    const run: BatchRun = {};
-    for (const { part } of wanted) part.run = run;
-    const timer = timers.after(this.#hardMs, () => batchScope.leave(run));
-    try {
-      return await batchScope.enter(run, () => this.#load(keys, context));
-    } finally {
-      timer.cancel();
       batchScope.leave(run);
+      for (const { reject } of wanted) reject(error);
+      counters.countLoad(clock.monotonicMs() - startMs, true);
     }
+    timer.cancel();
   }
 }
 
-function contextOf<K>(
-  wanted: readonly Wanted<K>[],
-  byId: ReadonlyMap<string, Wanted<K>>,
-): BatchLoadContext {
-  return {
-    /** The first key is the first to time out. */
-    get signal() {
-      return (wanted[0] as Wanted<K>).context.signal;
-    },
-    entry: (key) => {
+/** A class, because V8 is slow to create a literal that has a getter. */
+class BatchContext implements BatchLoadContext {
+  readonly entry: BatchLoadContext['entry'];
+  readonly #first: Wanted<unknown>;
+
+  constructor(first: Wanted<unknown>, byId: ReadonlyMap<string, Wanted<unknown>>) {
+    this.#first = first;
+    this.entry = (key) => {
       const context = byId.get(idOf(key))?.context;
       if (context !== undefined) return context;
       throw new InvalidArgumentError('entry needs one of the keys that the loader was given');
-    },
-  };
+    };
+  }
+
+  /** The first key is the first to time out. */
+  get signal(): AbortSignal {
+    return this.#first.context.signal;
+  }
 }

@@ -145,15 +145,26 @@ export class LastPolicy {
     return policy;
   }
 
-  /** An array or a date never matches, because it may have been modified. */
+  /** An object may have been modified, so tags are compared one by one, and no date matches. */
   #matches(options: GetOrSetOptions): boolean {
     const given = this.#given;
     let at = 0;
     for (const name in options) {
       if (name === 'signal') continue;
       const value = options[name as keyof GetOrSetOptions];
-      if (given[at++] !== name || given[at++] !== value || typeof value === 'object') return false;
+      if (given[at++] !== name) return false;
+      const last = given[at++];
+      const isSame =
+        typeof value === 'object' ? name === 'tags' && this.#hasTags(value) : last === value;
+      if (!isSame) return false;
     }
     return at === given.length;
+  }
+
+  #hasTags(tags: unknown): boolean {
+    const last = this.#policy?.tags ?? NO_NAMES;
+    return (
+      Array.isArray(tags) && tags.length === last.length && last.every((it, n) => it === tags[n])
+    );
   }
 }

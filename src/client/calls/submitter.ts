@@ -31,6 +31,18 @@ export interface Scope {
 
 const FAIL_FAST = { failFast: true };
 
+/** Only the master serves a read-modify-write. Its caller gives up when that is lost. */
+function untilMasterLost(
+  policy: CallPolicy,
+  { opcode, flags = 0 }: Request,
+  reject: (error: unknown) => void,
+): CallPolicy {
+  if (opcode === OP_GET || !isReadModifyWrite(opcode, flags)) return policy;
+  const onMasterLost = (): void =>
+    reject(new TimeoutError("the key's master does not respond", { outcome: 'unknown' }));
+  return changePolicy(policy, { onMasterLost });
+}
+
 /** Its methods throw `InvalidArgumentError` for invalid options, and the reason of an abort. */
 export class Submitter {
   readonly #shared: Shared;
@@ -38,6 +50,7 @@ export class Submitter {
   readonly #idempotent: CallPolicy;
   readonly #atMostOnce: CallPolicy;
   readonly #failFastRead: CallPolicy;
+  readonly #failFastWrite: CallPolicy;
 
   constructor(shared: Shared, scope: Scope) {
     const { level, counters } = scope;
@@ -47,6 +60,7 @@ export class Submitter {
     this.#idempotent = changePolicy(IDEMPOTENT, { level: levelNumber(level), database, counters });
     this.#atMostOnce = changePolicy(this.#idempotent, { idempotent: false });
     this.#failFastRead = changePolicy(this.#idempotent, FAIL_FAST);
+    this.#failFastWrite = changePolicy(this.#atMostOnce, FAIL_FAST);
   }
 
   /** Throws `InvalidArgumentError` for an unknown level. */
@@ -78,34 +92,20 @@ export class Submitter {
     nowMs?: number,
   ): Promise<T> {
     try {
-      const { opcode, flags = 0 } = request;
-      const isGet = opcode === OP_GET;
-      const policy = this.#failFastPolicy(options, isGet || isRead(opcode));
-      return !isGet && isReadModifyWrite(opcode, flags)
-        ? this.#submitUntilMasterLost(request, read, options, policy)
-        : this.submit(request, read, options, policy, undefined, nowMs);
+      const policy = this.#failFastPolicy(
+        options,
+        request.opcode === OP_GET || isRead(request.opcode),
+      );
+      return this.submit(request, read, options, policy, undefined, nowMs);
     } catch (error) {
       return Promise.reject(error);
     }
   }
 
-  #submitUntilMasterLost<T>(
-    request: Request,
-    read: ReadResult<T>,
-    options: CallOptions,
-    policy: CallPolicy,
-  ): Promise<T> {
-    const { promise, resolve, reject } = withResolvers<T>();
-    const onMasterLost = (): void =>
-      reject(new TimeoutError("the key's master does not respond", { outcome: 'unknown' }));
-    const own = changePolicy(policy, { onMasterLost });
-    this.submit(request, read, options, own).then(resolve, reject);
-    return promise;
-  }
-
   #failFastPolicy(options: CallOptions, readOnly: boolean): CallPolicy {
     const policy = this.policy(options, readOnly);
-    return policy === this.#idempotent ? this.#failFastRead : changePolicy(policy, FAIL_FAST);
+    if (policy === this.#idempotent) return this.#failFastRead;
+    return policy === this.#atMostOnce ? this.#failFastWrite : changePolicy(policy, FAIL_FAST);
   }
 
   submitWrite<T>(request: Request, read: ReadResult<T>, options?: CallOptions): Promise<T> {
@@ -134,13 +134,14 @@ export class Submitter {
     const { promise, resolve, reject } = withResolvers<T>();
     const contact = tracer?.tracesCalls ? {} : undefined;
     const isTraced = tracer !== undefined && contact !== undefined;
+    const own = policy.failFast ? untilMasterLost(policy, request, reject) : policy;
     const call = new SingleCall(
       request,
       // For a tagged entry it makes further calls, which belong to the caller's trace.
       isTraced ? tracer.bind(read) : read,
       nowMs + timeoutMs,
       timeoutMs,
-      isTraced ? changePolicy(policy, { contact }) : policy,
+      isTraced ? changePolicy(own, { contact }) : own,
       resolve,
       reject,
     );

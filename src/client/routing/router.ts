@@ -24,6 +24,7 @@ import {
 import type { HelloResponse } from '../../protocol/hello.js';
 import type { ResponseReader } from '../../protocol/responseReader.js';
 import { STATUS } from '../../protocol/status.js';
+import { OP_LEASE } from '../../protocol/wire.js';
 import { clientAddressOf, type Member, type Topology } from '../../topology/topology.js';
 import { BatchCall } from '../calls/batchCall.js';
 import type { Call } from '../calls/call.js';
@@ -49,6 +50,9 @@ const POLL_MS = 25;
 const STALL_MS = 100;
 /** How long calls may drain on a connection that is being retired, in milliseconds. */
 const RETIRE_DRAIN_MS = 5000;
+
+const isLeaseCall = (call: Call): boolean =>
+  call instanceof SingleCall && call.request?.opcode === OP_LEASE;
 
 /** Owns a client's connections and routing table. */
 export class Router implements CallRouter, PeerOwner {
@@ -142,14 +146,17 @@ export class Router implements CallRouter, PeerOwner {
     return false;
   }
 
-  /** While this number stays the same, no request has been sent, and no write submitted. */
+  /**
+   * While this number stays the same, no request has been sent, and no write submitted. A request
+   * for a lease does not count, because no caller relies on what it changes.
+   */
   get readOrder(): number {
     return this.frameTimer.sentCount + this.#writeCount;
   }
 
   /** Accepts a call. Never throws, and the call always settles by its deadline. */
   submit(call: Call, nowMs: number): void {
-    if (!call.readOnly) this.#writeCount++;
+    if (!call.readOnly && !isLeaseCall(call)) this.#writeCount++;
     if (this.#compressor === undefined) this.#send(call, nowMs);
     else this.#compressor.submit(call, () => this.#send(call, this.nowMs()));
   }

@@ -2,6 +2,7 @@
  * What the model of `getOrSet` (`test/model/getOrSet.test.ts`) leaves out: outages, refusals, round
  * trips and exact times. It runs against the core. Watches get no response, so waiters poll.
  */
+import { AsyncLocalStorage } from 'node:async_hooks';
 import { randomBytes } from 'node:crypto';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import type { Client } from '../../../src/client/client.js';
@@ -157,10 +158,59 @@ describe('after a miss', () => {
     expect(await framesOf('second')).toEqual([[OP_GET, OP_LEASE], [OP_FILL]]);
   });
 
-  test('concurrent calls for a key ask for one lease', async () => {
+  test('concurrent calls for a key send one read, and ask for one lease', async () => {
     const { client, framesOf } = await afterMiss();
     for (const _ of [1, 2]) void client.getOrSet('second', () => 'second');
-    expect(await framesOf('second')).toEqual([[OP_GET, OP_LEASE, OP_GET, OP_GET], [OP_FILL]]);
+    expect(await framesOf('second')).toEqual([[OP_GET, OP_LEASE], [OP_FILL]]);
+  });
+
+  test('concurrent hits share a read, unless it has been sent or a write follows it', async () => {
+    const { fleet, client } = await afterMiss();
+    await resultOf(fleet, client.set(KEY, { n: 1 }));
+    fleet.frames.length = 0;
+    const read = () => client.getOrSet(KEY, () => ({ n: 0 }));
+    const reads = [read(), read()];
+    await fleet.env.tick();
+    reads.push(read());
+    void client.set(KEY, { n: 2 });
+    const values = await resultOf(fleet, Promise.all([...reads, read()]));
+    expect(values.map(({ n }) => n)).toEqual([1, 1, 1, 2]);
+    expect(values[0]).not.toBe(values[1]);
+    expect(fleet.frames.flat().filter((opcode) => opcode === OP_GET)).toHaveLength(3);
+  });
+
+  test('calls that begin during a load share one read, after it', async () => {
+    const fleet = new Fleet();
+    const { client, end } = await fleet.start();
+    fleet.frames.length = 0;
+    const later = [await fleet.start({}, client), await fleet.start({}, client)];
+    await end('old');
+    expect(later.map(({ result }) => result.value)).toEqual(['old', 'old']);
+    expect(fleet.frames).toEqual([[OP_FILL], [OP_GET]]);
+  });
+
+  test("a call that has waited runs its loader in its caller's async context", async () => {
+    const { fleet, client } = await afterMiss();
+    const storage = new AsyncLocalStorage<string>();
+    onTestFinished(() => storage.disable());
+    const one: Loader<string | undefined> = ({ skip }) => {
+      skip();
+      return storage.getStore();
+    };
+    const many: BatchLoader<string, string | undefined> = (_, { entry }) => {
+      entry(KEY).skip();
+      return { [KEY]: storage.getStore() };
+    };
+    const names = ['a', 'b', 'c', 'd', 'e'];
+    const calls = names.map((name, n) =>
+      storage.run<Promise<unknown>>(name, () =>
+        n % 2 === 0 ? client.getOrSet(KEY, one) : client.getOrSetMany([KEY], many),
+      ),
+    );
+    const all = track(Promise.all(calls));
+    // The loader of a batch that has waited begins in a later tick.
+    for (const _ of names) await fleet.settle();
+    expect(all.value?.flat()).toEqual(names);
   });
 
   test('a hit takes one, and soon only one request again', async () => {
