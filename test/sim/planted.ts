@@ -68,8 +68,8 @@ export const PLANTED: Readonly<Record<string, Bug>> = {
   },
   'renewal-not-compacted': {
     file: 'src/persistence/compaction/compact.js',
-    find: ', encodeRecord(renewalOfResponse(key, version, response))',
-    replace: '',
+    find: 'live.push(encodeRecord(renewalOfResponse(record.key(), record.version(), response)))',
+    replace: 'void 0',
     description: 'compaction keeps a renewed value with the expiry of its put',
     scenario: 'renewals',
   },

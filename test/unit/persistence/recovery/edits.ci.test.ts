@@ -206,11 +206,11 @@ describe('compaction', () => {
   test('loses acknowledged edits with the planted bug of copying that put', async () => {
     const file = pathToFileURL(packageFile('dist/src/persistence/compaction/compact.js'));
     const parts = readFileSync(file, 'utf8').split(
-      'push(encodeRecord(recordOfResponse(key, response)))',
+      'push(encodeRecord(recordOfResponse(record.key(), response)))',
     );
     expect(parts).toHaveLength(2);
     const source = parts
-      .join('push(record)')
+      .join('push(bytes.subarray(record.at, record.at + record.size))')
       .replace(/from ['"](\..*)['"]/g, (_, path) => `from '${new URL(path, file)}'`);
     const planted = await import(`data:text/javascript;base64,${btoa(source)}`);
     expect(await compactEdited(planted.compactFiles)).toEqual([300, 300, 300]);
