@@ -184,6 +184,8 @@ async function expectStandby(
   await standby.run('promote', '2');
   await expect.poll(() => inStandby.call('LPOP', 'jobs')).toBeDefined();
   await inActive.call('SET', 'jobs', 'late');
+  // A write that is not queued yet would be left out once the region learns of the promotion.
+  await expect.poll(async () => (await active.remote())?.lag_records).toBeGreaterThan(0);
   link.heal();
   await settle();
   expect(await inStandby.call('LLEN', 'jobs')).toBe(3);

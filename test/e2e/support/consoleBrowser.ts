@@ -82,6 +82,14 @@ export class ConsoleTab {
     await this.page.getByRole('heading', { name: key, exact: true }).waitFor();
   }
 
+  /** A click needs frames, so no resize may begin before Chromium has drawn the last one. */
+  async #resize(viewport: typeof DESKTOP): Promise<void> {
+    await this.page.setViewportSize(viewport);
+    await this.page.evaluate(
+      () => new Promise((drawn) => requestAnimationFrame(() => requestAnimationFrame(drawn))),
+    );
+  }
+
   /** Saves the page like `inspect`, without its checks. It may still be loading. */
   async photograph(name: string): Promise<void> {
     if (SCREENSHOTS === undefined) return;
@@ -89,7 +97,7 @@ export class ConsoleTab {
       await this.page.emulateMedia({ colorScheme });
       await this.page.locator(`html[data-theme=${colorScheme}]`).waitFor();
       for (const viewport of [PHONE, DESKTOP]) {
-        await this.page.setViewportSize(viewport);
+        await this.#resize(viewport);
         const path = join(SCREENSHOTS, `${name}-${colorScheme}-${viewport.width}.png`);
         await this.page.screenshot({ path, fullPage: true });
       }
@@ -122,7 +130,7 @@ export class ConsoleTab {
       await page.locator(`html[data-theme=${colorScheme}]`).waitFor();
       for (const viewport of [PHONE, DESKTOP]) {
         const label = `${name}-${colorScheme}-${viewport.width}`;
-        await page.setViewportSize(viewport);
+        await this.#resize(viewport);
         if (SCREENSHOTS !== undefined)
           await page.screenshot({ path: join(SCREENSHOTS, `${label}.png`), fullPage: true });
         const overflow = (): Promise<number> =>
