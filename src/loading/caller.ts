@@ -297,6 +297,10 @@ export class Caller {
 
   /** This caller's result at the end of a wait. */
   #outcomeFor(load: Load, end: Outcome | Limit): Outcome | 'soft' {
+    // A load runs no loader after its owner's deadline. Further loads would end likewise, and if
+    // their requests need no I/O, the timer of the deadline would never get its turn.
+    if (end === RETRY && load.owner === this && this.#nowMs >= this.call.deadlineMs)
+      return this.#outcomeFor(load, 'hard');
     if (typeof end === 'object') return this.#mayTake(load, end) ? end : RETRY;
     if (end !== 'hard') return end === 'soft' ? end : RETRY;
     // A loader that began late gets its own time, or under steady traffic none might ever finish.

@@ -4,7 +4,9 @@ import { attachCache, createCache, type LoadContext } from '../../../src/embedde
 
 const MINUTE_MS = 60_000;
 let nowMs = 1_750_000_000_000;
-const clock = { nowMs: () => nowMs, monotonicMs: () => performance.now() };
+/** Time that has passed without the timers' knowledge, as while the event loop is blocked. */
+let blockedMs = 0;
+const clock = { nowMs: () => nowMs, monotonicMs: () => performance.now() + blockedMs };
 const cache = createCache(
   { memory: '16mb', maxValue: '64kb', maxThreads: 2, ttl: '1m' },
   { clock },
@@ -128,6 +130,23 @@ it('returns a promise for an async function, also for a hit or an invalid option
   cache.set('k', 1);
   await expect(cache.getOrSet('k', async () => 2)).resolves.toBe(1);
   await expect(cache.getOrSet('k', async () => 2, { ttl: 0 })).rejects.toThrow('invalid TTL');
+});
+
+it('ends a call whose hardTimeout passes before its loader begins, without a timer', async () => {
+  const options = { staleIfError: '1h', hardTimeout: MINUTE_MS };
+  await cache.getOrSet('stale', async () => 'old', options);
+  nowMs += 2 * MINUTE_MS;
+  const results: unknown[] = [];
+  const calls = ['stale', 'missing'].map(async (key, index) => {
+    const call = cache.getOrSetMany([key], async () => ({ [key]: 'new' }), options);
+    results[index] = await call.catch((error: { code: string }) => error.code);
+  });
+  blockedMs = MINUTE_MS;
+  for (let n = 0; n < 1000; n++) await Promise.resolve();
+  // A call that keeps retrying in microtasks would otherwise hang the test.
+  blockedMs = 0;
+  await Promise.all(calls);
+  expect(results).toEqual([['old'], 'TIMEOUT']);
 });
 
 it('reads an entry with a stale period like any other', async () => {
