@@ -12,6 +12,7 @@
 import type { ChurnMap } from '../base/churnMap.js';
 import type { Timer } from '../base/timers.js';
 import type { Key } from '../protocol/apiTypes.js';
+import { TimeoutError } from '../protocol/errors.js';
 import { mapKeyOf } from '../protocol/mapKey.js';
 import { assert } from './assert.js';
 import type { Found } from './counters.js';
@@ -299,8 +300,7 @@ export class Caller {
   #outcomeFor(load: Load, end: Outcome | Limit): Outcome | 'soft' {
     // A load runs no loader after its owner's deadline. Further loads would end likewise, and if
     // their requests need no I/O, the timer of the deadline would never get its turn.
-    if (end === RETRY && load.owner === this && this.#nowMs >= this.call.deadlineMs)
-      return this.#outcomeFor(load, 'hard');
+    if (end === RETRY && this.#nowMs >= this.call.deadlineMs) return this.#outcomeFor(load, 'hard');
     if (typeof end === 'object') return this.#mayTake(load, end) ? end : RETRY;
     if (end !== 'hard') return end === 'soft' ? end : RETRY;
     // A loader that began late gets its own time, or under steady traffic none might ever finish.
@@ -311,10 +311,14 @@ export class Caller {
 
   #mayTake({ owner, lastCall }: Load, outcome: Outcome): boolean {
     if (owner.call === this.call) return true;
-    if (!('isPrivate' in outcome && outcome.isPrivate))
-      return this.call.number <= lastCall || outcome.kind === 'needless';
-    if (++this.#privateLoads >= MAX_PRIVATE_LOADS) this.#waitEndMs = 0;
-    return false;
+    if ('isPrivate' in outcome && outcome.isPrivate) {
+      if (++this.#privateLoads >= MAX_PRIVATE_LOADS) this.#waitEndMs = 0;
+      return false;
+    }
+    // The owner's timeout does not end a call that allows more time.
+    const isTimeout = outcome.kind === 'failed' && outcome.error instanceof TimeoutError;
+    if (isTimeout && this.call.policy.hardMs > owner.call.policy.hardMs) return false;
+    return this.call.number <= lastCall || outcome.kind === 'needless';
   }
 
   /** Ends with the outcome's value or error, or else reads the key again. */

@@ -78,7 +78,9 @@ export class FirstReads {
   }
 
   get leasesEarly(): boolean {
-    return this.#deps.misses.expectsMiss && this.#deps.mayLeaseEarly?.() === true;
+    const deps = this.#deps;
+    // A closing client refuses the request, and nothing would handle that until the read has ended.
+    return deps.misses.expectsMiss && !deps.leases.isClosed && deps.mayLeaseEarly?.() === true;
   }
 
   /** For a call that expects a hit, and has no `Caller`. Resolves to a fresh value or a `NoHit`. */

@@ -14,6 +14,7 @@
  */
 
 import { ignore } from '../base/ignore.js';
+import { withResolvers } from '../base/promises.js';
 import type { Runtime } from '../base/runtime.js';
 import { SlotTable } from '../base/slotTable.js';
 import type { Timer } from '../base/timers.js';
@@ -155,12 +156,29 @@ function requestLease(
   };
   request.encoding = TYPE_TAGGED;
   leases.work.begin();
-  const answer = deps.submit(request, read, lease.policy.call, nowMs);
+  const { call, writeCall, timeoutMs } = lease.policy;
+  const answer = deps.submit(request, read, writeCall, nowMs);
   answer.then(leases.endRequest, () => {
     hasFailed = true;
     leases.work.end();
   });
-  return answer;
+  return call === writeCall ? answer : giveUpAfter(deps, timeoutMs, answer);
+}
+
+/**
+ * Stops waiting for a request that goes on. If the request itself timed out, its response would be
+ * dropped, and all other callers would wait for the end of a lease that nobody holds.
+ */
+function giveUpAfter({ timers }: LeaseDeps, timeoutMs: number, answer: Promise<LeaseAnswer>) {
+  const { promise, resolve, reject } = withResolvers<LeaseAnswer>();
+  const timer = timers.after(timeoutMs, () => {
+    discardLease(answer);
+    reject(new TimeoutError(`no response within ${timeoutMs} ms`));
+  });
+  const cancel = (): void => timer.cancel();
+  answer.then(resolve, reject);
+  promise.then(cancel, cancel);
+  return promise;
 }
 
 /** Asks for a lease once. */

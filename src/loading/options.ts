@@ -31,7 +31,7 @@ export interface GetOrSetOptions extends Expiry, CallOptions {
 export interface LoadPolicy {
   /** The options of its requests. The signal is not among them, since callers share these. */
   readonly call: CallOptions;
-  /** Those of the requests after the loader, which the `hardTimeout` does not shorten. */
+  /** Those of leases and of requests after the loader. The `hardTimeout` does not shorten them. */
   readonly writeCall: CallOptions;
   /** The time limit of a request with `call`. */
   readonly timeoutMs: number;

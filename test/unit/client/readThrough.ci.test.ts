@@ -247,6 +247,24 @@ describe('after a miss', () => {
     const { fleet } = await between((rig) => rig.delete(KEY), false);
     expect((await fleet.start()).loader.calls).toBe(1);
   });
+
+  test('a call on a closing client leaves no rejection unhandled', async () => {
+    const { fleet, client } = await afterMiss();
+    await fleet.start({}, client);
+    void client.close({ drainMs: 0 });
+    // The node has yet to confirm the release of the lease, so the connection is still open.
+    fleet.isDown = true;
+    await fleet.env.advance(0);
+    await fleet.settle();
+    const unhandled = vi.fn();
+    process.on('unhandledRejection', unhandled);
+    onTestFinished(() => void process.off('unhandledRejection', unhandled));
+    const result = track(client.getOrSet('second', () => 'loaded'));
+    await new Promise(setImmediate);
+    fleet.isDown = false;
+    await fleet.settle();
+    expect([result.value, unhandled.mock.calls]).toEqual(['loaded', []]);
+  });
 });
 
 describe('on one client, a value', () => {
@@ -341,6 +359,15 @@ describe('on one client, a value', () => {
     expect(hung.signals[0]?.reason).toBe(hung.result.error);
     await hung.end('late');
     expect([joined.value, fleet.rig.get(KEY)]).toEqual(['new', 'new']);
+  });
+
+  test('is loaded by a caller that began along with one whose hardTimeout is shorter', async () => {
+    const fleet = new Fleet();
+    const client = fleet.connect();
+    const hung = track(client.getOrSet(KEY, () => new Promise(() => {}), { hardTimeout: '1s' }));
+    const patient = track(client.getOrSet(KEY, () => 'new'));
+    await fleet.wait(1);
+    expect([hung.error, patient.value]).toMatchObject([{ code: 'TIMEOUT' }, 'new']);
   });
 
   test('is loaded once more for all later callers if it was not stored', async () => {
@@ -445,6 +472,23 @@ describe('among several clients', () => {
     fleet.isDown = false;
     await fleet.settle();
     expect([fleet.rig.get('other'), fleet.rig.get(KEY)]).toEqual(['first', 'second']);
+  });
+
+  test('none waits for a lease that came too late for a short hardTimeout', async () => {
+    const fleet = new Fleet();
+    const send = fleet.rig.send.bind(fleet.rig);
+    vi.spyOn(fleet.rig, 'send').mockImplementationOnce((frame) => {
+      fleet.isDown = true;
+      return send(frame);
+    });
+    const hasty = await fleet.start({ hardTimeout: 400 });
+    await fleet.env.advance(200);
+    await hasty.end('unstored');
+    expect(hasty.result.value).toBe('unstored');
+    fleet.isDown = false;
+    await fleet.settle();
+    expect(fleet.frames.flat()).toContain(OP_LEASE);
+    expect((await fleet.start()).loader.calls).toBe(1);
   });
 
   test('a waiter outlasts a failover', async () => {

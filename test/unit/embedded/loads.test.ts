@@ -137,7 +137,9 @@ it('ends a call whose hardTimeout passes before its loader begins, without a tim
   await cache.getOrSet('stale', async () => 'old', options);
   nowMs += 2 * MINUTE_MS;
   const results: unknown[] = [];
-  const calls = ['stale', 'missing'].map(async (key, index) => {
+  // The callers of a key must end together, not one for each further load.
+  const keys = ['stale', 'missing'].flatMap((key) => Array<string>(300).fill(key));
+  const calls = keys.map(async (key, index) => {
     const call = cache.getOrSetMany([key], async () => ({ [key]: 'new' }), options);
     results[index] = await call.catch((error: { code: string }) => error.code);
   });
@@ -146,7 +148,7 @@ it('ends a call whose hardTimeout passes before its loader begins, without a tim
   // A call that keeps retrying in microtasks would otherwise hang the test.
   blockedMs = 0;
   await Promise.all(calls);
-  expect(results).toEqual([['old'], 'TIMEOUT']);
+  expect(results).toEqual(keys.map((key) => (key === 'stale' ? ['old'] : 'TIMEOUT')));
 });
 
 it('reads an entry with a stale period like any other', async () => {

@@ -157,7 +157,12 @@ export class History {
     const nowMs = this.now().ms;
     const isOver = ({ start, options }: Call): boolean => start.ms + options.hardTimeout <= nowMs;
     const loads = call.keys.flatMap((key) => this.loadsOf(key));
-    const hasShared = loads.some((it) => it.start.order > call.start.order && isOver(it.call));
+    const hasShared = loads.some(
+      (it) =>
+        it.start.order > call.start.order &&
+        it.call.options.hardTimeout >= call.options.hardTimeout &&
+        isOver(it.call),
+    );
     this.check('only a hardTimeout causes a timeout', isOver(call) || hasShared, call);
   }
 
