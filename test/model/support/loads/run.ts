@@ -322,7 +322,10 @@ export class Run {
       );
     if (draw < 6 || cache.invalidateTags === undefined)
       return this.#set(cache, key, this.#pick([{}, {}, { ifAbsent: true }, { ifPresent: true }]));
-    const tag = this.#pick(this.#tags);
+    return this.#invalidate(cache, this.#pick(this.#tags));
+  }
+
+  #invalidate(cache: Cache, tag: string): Promise<boolean> {
     return this.#record(this.#keys, tag, async () => (await cache.invalidateTags?.([tag])) ?? true);
   }
 
@@ -394,13 +397,31 @@ export class Run {
         stored,
       );
     }
-    if (this.#isOneIn(4)) {
-      const ifPresent = this.#isOneIn(2);
-      const write = this.#set(this.#observer, key, { ifPresent, ifAbsent: !ifPresent });
-      const wasPresent = (await network.resultOf(write)) === ifPresent;
-      const agrees = wasPresent === (stored !== undefined);
-      history.check('a conditional write sees what a read does', agrees, { key, stored });
-    } else if (history.isIdle(key)) await this.#probeLoad(key, stored ?? undefined);
+    if (this.#isOneIn(4)) await this.#probeWrites(key);
+    else if (history.isIdle(key)) await this.#probeLoad(key, stored ?? undefined);
+  }
+
+  /** Random steps seldom leave a value that is just set, or just invalidated, for a probe. */
+  async #probeWrites(key: string): Promise<void> {
+    const { network } = this.#system;
+    const cache = this.#observer;
+    await this.#probeCondition(key);
+    await network.resultOf(this.#set(cache, key, {}));
+    const stored = await this.#get(key);
+    if (this.history.isIdle(key)) await this.#probeLoad(key, stored ?? undefined);
+    const tag = stored?.tags[0];
+    if (tag === undefined) return;
+    await network.resultOf(this.#invalidate(cache, tag));
+    await this.#probeCondition(key);
+  }
+
+  async #probeCondition(key: string): Promise<void> {
+    const stored = await this.#get(key);
+    const ifPresent = this.#isOneIn(2);
+    const write = this.#set(this.#observer, key, { ifPresent, ifAbsent: !ifPresent });
+    const wasPresent = (await this.#system.network.resultOf(write)) === ifPresent;
+    const agrees = wasPresent === (stored !== undefined);
+    this.history.check('a conditional write sees what a read does', agrees, { key, stored });
   }
 
   /** A short-lived process makes one call, and closes when it has the result. */
