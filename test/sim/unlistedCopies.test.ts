@@ -64,6 +64,18 @@ it('a crash of the master drops the copies that it was asked for, and no others'
   expect(await served()).toEqual(others);
 });
 
+it('a link that breaks for a moment costs no listed key its copies', async () => {
+  const { deployment, master, run, served, listed } = await scanFullMaster();
+  for (let n = 0; n < 10; n++) {
+    deployment.resetLinksTo(master);
+    await deployment.sleep(100);
+  }
+  await deployment.sleep(5_000);
+  await run(deployment.inject('kill', [master]));
+  await deployment.sleep(deployment.failoverMs);
+  expect(await served()).toEqual(listed);
+});
+
 it('a peer remembers the doubt through its own crash @nightly', async () => {
   const { deployment, master, run, served, listed } = await scanFullMaster();
   const nodes = deployment.regions.flat();

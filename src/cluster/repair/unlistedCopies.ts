@@ -48,6 +48,8 @@ const PREFIXES_MAX = { announced: 32, saved: 1024 };
 const PAUSE_FACTOR = 20;
 /** For this long after a start, a witness without a link may yet get one. */
 const CONNECT_MS = 3_000;
+/** For this long, a walk waits for its link to a witness that is alive. */
+const RECONNECT_MS = 15_000;
 const POLL_MS = 20;
 
 export class UnlistedCopies {
@@ -62,6 +64,8 @@ export class UnlistedCopies {
   readonly #told = new Map<string, string>();
   /** The monotonic time of the next round of walks. */
   #dueMs = 0;
+  /** When a walk first found a doubt's witness alive but without a link, on the monotonic clock. */
+  readonly #unlinkedMs = new WeakMap<ScanDoubt, number>();
   /** The doubts whose walks are running. */
   #walked: readonly ScanDoubt[] = [];
   /** Set while this node or a witness waits for the walks in order to stop. */
@@ -94,6 +98,17 @@ export class UnlistedCopies {
   #hasWitness({ witness, run }: ScanDoubt): boolean {
     const { view, client } = this.#deps;
     return view.isAlive(witness) && client.isConnected(witness) && this.#runOf(witness) === run;
+  }
+
+  /** Whether a walk should wait for a link, because without its witness it drops every copy. */
+  #awaitsLink(scan: ScanDoubt): boolean {
+    const { view, client, clock } = this.#deps;
+    if (client.isConnected(scan.witness)) return false;
+    const nowMs = clock.monotonicMs();
+    if (nowMs < this.#startMs + CONNECT_MS) return true;
+    const sinceMs = this.#unlinkedMs.get(scan) ?? nowMs;
+    this.#unlinkedMs.set(scan, sinceMs);
+    return view.isAlive(scan.witness) && nowMs < sinceMs + RECONNECT_MS;
   }
 
   /** A node with a failed disk can drop nothing, and the others must not wait for it. */
@@ -209,9 +224,9 @@ export class UnlistedCopies {
   }
 
   *#resolve(scan: ScanDoubt): Task {
-    const { view, client, clock, doubts } = this.#deps;
+    const { view, doubts } = this.#deps;
     const { witness: peer, untilMs, mask, ranges, unsharded } = scan;
-    if (clock.monotonicMs() < this.#startMs + CONNECT_MS && !client.isConnected(peer)) interrupt();
+    if (this.#awaitsLink(scan)) interrupt();
     const selection = { ...selectAll(view), ranges, unsharded, ...(mask && { mask }) };
     const isScanned = matcherOf(scan.prefixes);
     const findUnconfirmed = (offers: Uint8Array[]) => {
@@ -223,7 +238,7 @@ export class UnlistedCopies {
   }
 
   *#findUnconfirmed(scan: ScanDoubt, offers: Uint8Array[]): Task<Uint8Array[]> {
-    if (this.#isStopped) interrupt();
+    if (this.#isStopped || this.#awaitsLink(scan)) interrupt();
     if (!this.#hasWitness(scan)) return offers;
     return yield* selectEvicted(this.#deps.client.storeOf(scan.witness).sendBatch, offers);
   }
