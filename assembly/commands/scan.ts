@@ -28,6 +28,7 @@ import {
   BUCKET_BYTES, LINE_BYTES, POSITIONS, chainOf, firstPositionOf, segmentBytes, tableAt,
   tableBuckets,
 } from "../base/layout";
+import { refreshReadOnlyStatus } from "../base/readOnly";
 import {
   FIELD_BYTES, FLAG_CURSOR, FLAG_LIMIT, FLAG_PEEK, FLAG_WITH_EXPIRY, FLAG_WITH_LEASES,
   FLAG_WITH_META, FLAG_WITH_RANK, RESPONSE_CURSOR, SCAN_LIMIT_DEFAULT, SCAN_LIMIT_MAX,
@@ -51,6 +52,7 @@ import { isDraft, isTree } from "../memory/treeNode";
 import { readClearVersion, setClock } from "../memory/version";
 import { hasDatabase, indexReads, nextChainOf, pruneDatabases } from "../table/chainDatabases";
 import { changeTime, changedIn } from "../table/changeStamp";
+import { readFeedConsumers } from "../table/feed";
 import {
   ENTRY_BYTES, entryItem, isTentative, loadEntry, overflowOf, peekItem,
 } from "../table/table";
@@ -171,14 +173,18 @@ function fill(itemsMax: u32): f32 {
   return max(work, f32(bodyBytes) / f32(BODY_BYTES_MAX));
 }
 
+/** The uses of `listKeys`: see `ListingUse` in `src/store/lane.ts`. */
+const USE_SAMPLE: u32 = 0;
+const USE_DIRECT: u32 = 1;
+
 /**
  * A plain SCAN as a function call, for Redis, whose `wanted` is a hint: the page ends with a chain,
  * so it needs no bisection. Bit n of `typeMask` selects the kinds from 16 n on. Writes
  * `| next cursor u32 | bytes u32 | work in chains u32 | body |` behind the prefix. False if the
- * gate is closed, or if the page needs a record, which only a request can write.
+ * gate is closed, or if the page needs a record that cannot be written.
  */
 export function listKeys(
-  at: u32, length: u32, typeMask: u32, cursor: u32, wanted: u32, now: f64,
+  at: u32, length: u32, typeMask: u32, cursor: u32, wanted: u32, now: f64, use: u32,
 ): bool {
   setClock(u64(now));
   begin(0, at, length, typeMask, cursor);
@@ -190,7 +196,12 @@ export function listKeys(
   unpin();
   store<u32>(at + length, u32(position));
   store<u32>(at + length, bodyBytes, 4);
-  if (!isOpen || needsRecord()) return false;
+  if (!isOpen || use == USE_SAMPLE) return isOpen;
+  if (needsRecord()) {
+    readFeedConsumers();
+    refreshReadOnlyStatus();
+    if (use == USE_DIRECT || !logScan(at, length)) return false;
+  }
   countPage();
   return true;
 }

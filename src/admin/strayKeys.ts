@@ -77,7 +77,7 @@ export class StrayKeys {
     let cursor = start;
     while (all < wanted && cursor < ARENA_CURSORS) {
       const limit = Math.min(wanted - all, SAMPLE_KEYS);
-      const page = lane.listKeys(prefix, ALL_TYPES, cursor, limit, clock.nowMs());
+      const page = lane.listKeys('sample', prefix, ALL_TYPES, cursor, limit, clock.nowMs());
       if (page === undefined) return { all: Number.NaN, stray: Number.NaN };
       const { body } = page;
       for (let at = 0, end = 0; at < body.length; at = end, all++) {

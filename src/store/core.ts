@@ -57,6 +57,7 @@ export interface CoreFunctions {
     cursor: number,
     wanted: number,
     nowMs: number,
+    use: number,
   ): number;
   /** For these four, see `assembly/exec/backupCalls.ts`. The peeks return 0 or 1. */
   peekRecord(at: number, keyLength: number, maxTreeBytes: number, nowMs: number): number;

@@ -139,6 +139,13 @@ export const OUTBOX_DESCRIPTOR_BYTES = 48;
 /** Rounds up to 8. The result is unsigned because offsets can exceed 2 GiB. */
 const padded = (bytes: number): number => ((bytes + 7) & -8) >>> 0;
 
+const LISTING_USES = ['sample', 'direct', 'call'] as const;
+/**
+ * No client sees a `sample`, so it puts no key in doubt. The other uses are scans, whose last page
+ * may need a record in the log. A `direct` reply waits for no log, so it gets no such page.
+ */
+export type ListingUse = (typeof LISTING_USES)[number];
+
 /** The core trapped. The lane is unusable until `recoverLane` is called from another lane. */
 export class LaneTrap extends Error {
   override readonly name = 'LaneTrap';
@@ -342,14 +349,22 @@ export class Lane implements StoreLane {
   /**
    * About `wanted` keys with the stored `prefix`, as in the body of a SCAN, the next cursor, and
    * the work in chains: see `assembly/commands/scan.ts`. It uses the free part of the inbox;
-   * undefined if that is too small, or the page needs a SCAN request. Throws `LaneTrap`.
+   * undefined if that is too small, or the page has to wait. Throws `LaneTrap`.
    */
-  listKeys(prefix: Uint8Array, typeMask: number, cursor: number, wanted: number, nowMs: number) {
+  listKeys(
+    use: ListingUse,
+    prefix: Uint8Array,
+    typeMask: number,
+    cursor: number,
+    wanted: number,
+    nowMs: number,
+  ) {
     const at = this.#inboxEnd;
     const { length } = prefix;
     if (length + this.#maxListBytes > this.freeBytes) return undefined;
     copyShared(this.memory, at, prefix);
-    if (!this.#guard(() => this.#core.listKeys(at, length, typeMask, cursor, wanted, nowMs)))
+    const code = LISTING_USES.indexOf(use);
+    if (!this.#guard(() => this.#core.listKeys(at, length, typeMask, cursor, wanted, nowMs, code)))
       return undefined;
     const bodyAt = at + length + this.#listHeaderBytes;
     const body = Buffer.allocUnsafe(u32At(this.memory, at + length + 4));

@@ -150,7 +150,14 @@ export class NumericScan {
     const position = place.offset % ARENA_CURSORS;
     let step: ReturnType<Lane['listKeys']>;
     this.#deps.guard(() => {
-      step = lane.arenaLanes[arena]?.listKeys(key, typeMask, position, limit, clock.nowMs());
+      step = lane.arenaLanes[arena]?.listKeys(
+        'direct',
+        key,
+        typeMask,
+        position,
+        limit,
+        clock.nowMs(),
+      );
     });
     if (step === undefined) return undefined;
     const { body } = step;

@@ -29,7 +29,7 @@ export function scanInTransaction(
   const [start, offset] = cursor < end ? [cursor, cursor % ARENA_CURSORS] : [0, 0];
   const { lane } = engine.workspaces[(start - offset) / ARENA_CURSORS] as Workspace;
   engine.pause();
-  const page = lane.listKeys(key, ALL_TYPES, offset, limit, nowMs);
+  const page = lane.listKeys('call', key, ALL_TYPES, offset, limit, nowMs);
   if (page === undefined) return undefined;
   const { body } = page;
   const next = page.cursor || ARENA_CURSORS;

@@ -23,7 +23,7 @@ function afterJoin(count: number) {
   const { databases } = store.stats();
   expect(databases[0]?.keys).toBe(count);
   const actual = keys.filter((key) => !view.holds(textBytes(key))).length;
-  return { view, actual, count: () => strayKeys.among(databases)[0] as number };
+  return { view, store, actual, count: () => strayKeys.among(databases)[0] as number };
 }
 
 test('counts the stray keys of a small store exactly', () => {
@@ -37,6 +37,12 @@ test('estimates them in a larger store, from a bounded sample', () => {
   const holds = vi.spyOn(view, 'holds');
   expect(count() / actual).toBeCloseTo(1, 1);
   expect(holds.mock.calls.length).toBeLessThan(20_000);
+});
+
+test('does not count as a scan, after which peers would doubt their copies', () => {
+  const { store, count } = afterJoin(1000);
+  expect(count()).toBeGreaterThan(0);
+  expect(store.takeScannedPrefixes()).toEqual([]);
 });
 
 test('follows the topology at once', () => {

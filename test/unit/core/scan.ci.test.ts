@@ -29,7 +29,7 @@ describeBuilds('a scan of a small database', (open) => {
   /** Lists the database in one call, in both ways. Returns the work of the first, in chains. */
   function expectListed(rig: Rig, database: number, keys: readonly string[]): number {
     const key = keyOf(database, '');
-    const direct = rig.firstLane.listKeys(key, 0xffff, 0, 1000, rig.nowMs);
+    const direct = rig.firstLane.listKeys('direct', key, 0xffff, 0, 1000, rig.nowMs);
     const response = rig.call({ op: OP.SCAN, key, limit: 1000 });
     expect([direct?.cursor, response.cursor]).toEqual([0, 0n]);
     for (const body of [direct?.body ?? Buffer.of(), response.body]) {

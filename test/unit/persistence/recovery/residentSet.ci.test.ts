@@ -250,7 +250,15 @@ test.each([
   }
 });
 
-test('a crash right after a scan loads no key that it has missed, but all others', async () => {
+/** Lists the keys with a prefix as a script does, and returns whether it got to the end. */
+function listInCall({ firstLane, nowMs }: Rig, prefix: string): boolean {
+  let cursor: number | undefined = 0;
+  do cursor = firstLane.listKeys('call', Buffer.from(prefix), -1, cursor, 1000, nowMs)?.cursor;
+  while (cursor);
+  return cursor === 0;
+}
+
+test.each(['request', 'script'])('a crash after a %s has scanned revives no key', async (by) => {
   const node = new FullNode();
   const value = new Uint8Array(1000);
   const write = (name: string, count: number): void =>
@@ -261,7 +269,8 @@ test('a crash right after a scan loads no key that it has missed, but all others
   // The next start has room for all that this evicts.
   write('page', 2 * node.capacity);
   write('other', 100);
-  expect(node.rig.scan('user ').length).toBeLessThan(300);
+  if (by === 'script') expect(listInCall(node.rig, 'user ')).toBe(true);
+  else expect(node.rig.scan('user ').length).toBeLessThan(300);
   write('user again', 10);
   const counts = async (): Promise<number[]> => {
     const { rig } = await node.restart({ memoryBytes: 32 * MIB });

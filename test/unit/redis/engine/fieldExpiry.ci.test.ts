@@ -67,9 +67,9 @@ it.each([3, 1000, 4000])('a hash whose %i fields have all expired is absent', (c
       keyspace.reply('expire h 99999', 'rename h moved', 'rename moved h');
       rig.nowMs += 9_000_000;
       expect(lines.map((line) => run(line))).toEqual([0, 'none', -2, null, [], 0]);
-      expect(rig.lane.arenaLanes[0]?.listKeys(Buffer.of(), -1, 0, 10, rig.nowMs)?.body).toEqual(
-        Buffer.of(),
-      );
+      expect(
+        rig.lane.arenaLanes[0]?.listKeys('direct', Buffer.of(), -1, 0, 10, rig.nowMs)?.body,
+      ).toEqual(Buffer.of());
       expect(send.call(keyspace, write)).toBe(':1\r\n');
       expect(run('ttl h')).toBe(-1);
     }
