@@ -285,8 +285,9 @@ describe('an idle replicator', () => {
       worker.postMessage(timers.nowMs());
       timers.advance(20);
       await written;
-      // Enough for a replicator that stayed awake. One that sleeps depends on the wake-up.
-      timers.advance(10);
+      // A replicator that has seen the write before it was left stays awake, and ticks after 50 ms.
+      // One that sleeps depends on the wake-up.
+      timers.advance(50);
       await vi.waitUntil(() => sent.length === 2 * n, { interval: 1, timeout: 30_000 });
     }
   });
